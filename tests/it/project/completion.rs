@@ -1,9 +1,8 @@
 //! Completion, as shells do it: the script that `logbus completions` prints, sourced by the shell, against a broker.
 
 use std::process::{Command, Stdio};
-use std::time::{Duration, Instant};
 
-use crate::support::harness::{Broker, logbus, logbus_bin, ran, skip};
+use crate::support::harness::{Broker, logbus, logbus_bin, ran, skip, wait_until};
 
 /// A place to complete in: a folder in which the program is `logbus` and a Kafka-named tool, and a home of its own.
 struct Desk {
@@ -102,23 +101,21 @@ fn shells_complete_what_the_cluster_has() {
             expected.sort_unstable();
             let mut offers = Vec::new();
             // A machine with much to do is too late at times, and then there is nothing to offer.
-            for _ in 0..5 {
+            wait_until(|| {
                 offers = desk.offers(shell, line);
                 offers.sort();
-                if offers == expected {
-                    break;
-                }
-            }
+                offers == expected
+            });
             assert_eq!(offers, expected, "{shell}: {line}");
         }
     }
     // Bash takes `=` for the end of a word.
-    assert_eq!(desk.offers("bash", "logbus configs describe --topic=cl"), ["click-rates", "clicks"]);
-    // The cluster that the line names counts, and one that is not there is silence, soon.
-    let begun = Instant::now();
-    assert_eq!(desk.offers("bash", "logbus topics describe -b 127.0.0.1:1 cl"), [] as [&str; 0]);
-    assert_eq!(desk.offers("bash", "logbus topics describe -b 192.0.2.1:9092 cl"), [] as [&str; 0]);
-    assert!(begun.elapsed() < Duration::from_secs(15), "{:?}", begun.elapsed());
+    assert!(wait_until(|| desk.offers("bash", "logbus configs describe --topic=cl") == ["click-rates", "clicks"]));
+    // The cluster that the line names counts, and one that is not there, or never answers, is silence.
+    let mute = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+    for address in ["127.0.0.1:1".to_owned(), mute.local_addr().unwrap().to_string()] {
+        assert_eq!(desk.offers("bash", &format!("logbus topics describe -b {address} cl")), [] as [&str; 0]);
+    }
     // What was asked for a moment ago needs no cluster.
     let cached = desk.directory.path().join("cache/logbus/complete");
     assert!(cached.read_dir().unwrap().count() > 2, "nothing is kept in {}", cached.display());

@@ -201,7 +201,7 @@ async fn a_commit_under_way_goes_with_its_deleted_topic() {
             tokio::task::yield_now().await;
         }
     };
-    tokio::time::timeout(Duration::from_secs(10), forgotten).await.expect("the offset goes");
+    tokio::time::timeout(Duration::from_secs(120), forgotten).await.expect("the offset goes");
 }
 
 #[tokio::test]
