@@ -14,7 +14,7 @@ use super::{AdminState, Caller};
 use logbus_client::{ClientError, Topics};
 use logbus_model::ErrorCode;
 use logbus_ops::groups::{self, DescribedGroup, Member, PartitionLag};
-use logbus_ops::lag::Standing;
+use logbus_ops::lag::GroupPosition;
 
 /// The group of a path.
 #[derive(Debug, Deserialize, IntoParams)]
@@ -142,7 +142,7 @@ pub(super) async fn group_of(state: &AdminState, base: &Base, path: &GroupPath) 
 }
 
 /// Positions that tell something: a commit, or records that wait for the first one.
-fn lags(positions: &[PartitionLag]) -> impl Iterator<Item = (&PartitionLag, Standing, i64)> {
+fn lags(positions: &[PartitionLag]) -> impl Iterator<Item = (&PartitionLag, GroupPosition, i64)> {
     let told = positions.iter().filter_map(|p| Some((p, p.standing()?, p.lag?)));
     told.filter(|(_, standing, lag)| standing.committed.is_some() || *lag > 0)
 }
@@ -156,7 +156,7 @@ fn lag_resource(
     cluster: &Place,
     cluster_id: &str,
     group: &DescribedGroup,
-    (p, standing, lag): (&PartitionLag, Standing, i64),
+    (p, standing, lag): (&PartitionLag, GroupPosition, i64),
 ) -> Resource<ConsumerLagData> {
     let member = member(group, p);
     let data = ConsumerLagData {

@@ -11,7 +11,7 @@ use super::cluster::{BrokerPath, broker_place, enter};
 use super::error::{Answer, ErrorBody, Problem};
 use super::resource::{Base, Collection, Resource};
 use logbus_client::Topics;
-use logbus_ops::log_dirs::{self, LogDir, Replica};
+use logbus_ops::log_dirs::{self, LogDirDescription, Replica};
 
 /// A log directory.
 #[derive(Debug, Serialize, ToSchema)]
@@ -69,7 +69,7 @@ pub(super) async fn list_log_dirs(
     let broker = broker_place(&cluster, id);
     let mut list = Vec::new();
     for dirs in log_dirs::describe(&state.cluster, &[id]).await.into_values() {
-        list.extend(dirs?.into_iter().map(|dir: LogDir| {
+        list.extend(dirs?.into_iter().map(|dir: LogDirDescription| {
             let place = broker.only("log-dirs");
             let data = LogDirData {
                 cluster_id: path.cluster_id.clone(),

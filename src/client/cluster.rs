@@ -464,9 +464,6 @@ impl Cluster {
     }
 
     /// Asks for brokers and topics, and remembers the leaders.
-    ///
-    /// # Errors
-    /// [`ClientError`].
     pub fn metadata<'a>(&'a self, topics: Topics<'a>) -> Work<'a, Result<Metadata>> {
         Box::pin(self.ask_for_metadata(topics))
     }
@@ -594,9 +591,6 @@ impl Cluster {
     }
 
     /// Sends to a broker by id with a limit on the wait; for requests that the broker holds.
-    ///
-    /// # Errors
-    /// [`ClientError`].
     pub async fn send_to<R: Request>(&self, broker: i32, request: &R, timeout: Duration) -> Result<R::Response> {
         self.broker(broker).await?.send_within(request, timeout).await
     }

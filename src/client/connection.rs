@@ -329,17 +329,11 @@ impl Connection {
     }
 
     /// As [`Connection::send`], with another limit than the request timeout: for requests that wait at the broker.
-    ///
-    /// # Errors
-    /// [`ClientError`].
     pub async fn send_within<R: Request>(&self, request: &R, timeout: Duration) -> Result<R::Response> {
         self.send_in(request, self.version_of::<R>()?, timeout).await
     }
 
     /// Sends in a given version.
-    ///
-    /// # Errors
-    /// [`ClientError`].
     pub async fn send_in<R: Request>(&self, request: &R, version: i16, timeout: Duration) -> Result<R::Response> {
         let frame = self.exchange(request, version, timeout).await?;
         self.decode::<R>(frame, version)

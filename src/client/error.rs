@@ -142,9 +142,6 @@ impl ClientError {
     }
 
     /// `Ok` for code 0, a refusal otherwise.
-    ///
-    /// # Errors
-    /// [`ClientError::Refused`].
     pub fn check(code: i16, message: Option<&str>, subject: impl FnOnce() -> String) -> Result<()> {
         match ErrorCode::from_code(code) {
             ErrorCode::None => Ok(()),

@@ -78,9 +78,6 @@ impl Guard {
     }
 
     /// Lets a request pass, or not.
-    ///
-    /// # Errors
-    /// [`ClientError::Guarded`].
     pub fn check<R: Request>(&self, request: &R) -> Result<()> {
         let request: &dyn Any = request;
         if self.read_only && !READING.contains(&R::KEY) && !is_trial(request) {
@@ -103,17 +100,11 @@ impl Guard {
     }
 
     /// As [`Guard::check`], for a connection that sends `key` past this client.
-    ///
-    /// # Errors
-    /// [`ClientError::Guarded`].
     pub fn check_key(&self, key: ApiKey) -> Result<()> {
         if self.read_only && !READING.contains(&key) { Err(self.refuse_change(key)) } else { Ok(()) }
     }
 
     /// Whether somebody who is no member may commit for a group where it stands in a topic.
-    ///
-    /// # Errors
-    /// [`ClientError::Guarded`].
     pub fn check_commit(&self, group: &str, topic: &str) -> Result<()> {
         let topic = m::offset_commit::OffsetCommitRequestTopic { name: topic.to_owned(), ..Default::default() };
         self.check(&m::offset_commit::OffsetCommitRequest {

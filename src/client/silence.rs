@@ -99,9 +99,6 @@ fn unanswered(address: &str, time: Duration) -> ClientError {
 impl Connection {
     /// Sends, and looks into it when the answer stays away: gives up on a broker that answers nobody, and on a request
     /// that waits for an active controller where there is none, long before `limit`.
-    ///
-    /// # Errors
-    /// [`ClientError`].
     pub(super) async fn ask<R: Request>(&self, request: &R, version: i16, limit: Duration) -> Result<R::Response> {
         let answer = self.send_in(request, version, limit);
         let Some((config, patience)) = self.watch() else { return answer.await };

@@ -43,9 +43,6 @@ impl FlushTicket {
     }
 
     /// Syncs the files, and the directory if a name in it is new.
-    ///
-    /// # Errors
-    /// [`LogError::Io`].
     pub fn sync(&self) -> Result<(), LogError> {
         for (file, path) in &self.files {
             file.sync_data().at("sync", path)?;

@@ -91,9 +91,6 @@ impl Log {
     }
 
     /// Makes the directory, if it is not there yet. Needed before anything else is put into it; an append does it.
-    ///
-    /// # Errors
-    /// [`LogError::Io`].
     pub fn ensure_dir(&mut self) -> Result<(), LogError> {
         if !self.has_dir {
             fs::create_dir_all(&self.dir).at("create", &self.dir)?;
@@ -158,9 +155,6 @@ impl Log {
     }
 
     /// Notes that a leader's term begins at `start`, before its first append. The file is written with that append.
-    ///
-    /// # Errors
-    /// [`LogError::Fenced`].
     pub fn assign_epoch_start(&mut self, epoch: LeaderEpoch, start: Offset) -> Result<(), LogError> {
         self.check_fence()?;
         self.epochs.announce(epoch, start);

@@ -48,9 +48,6 @@ pub struct IndexReport {
 
 impl IndexReport {
     /// Puts the index that was made from the batches in the file's place.
-    ///
-    /// # Errors
-    /// [`LogError::Io`].
     pub fn write(&self) -> Result<(), LogError> {
         write_atomically(&self.path, &self.content)
     }

@@ -33,9 +33,6 @@ impl FileSlice {
     }
 
     /// The bytes of the range, unless reading them would wait for a disk. A file system that cannot tell is read.
-    ///
-    /// # Errors
-    /// When the file cannot be read.
     pub fn read_if_resident(&self) -> io::Result<Option<Vec<u8>>> {
         let mut out = vec![0; self.len];
         let buffers = &mut [io::IoSliceMut::new(&mut out)];
@@ -63,9 +60,6 @@ impl FileSlice {
     }
 
     /// Reads the range from the disk into the page cache, through `buffer`. May take long: never on an async worker.
-    ///
-    /// # Errors
-    /// When the file cannot be read.
     pub fn warm(&self, buffer: &mut [u8]) -> io::Result<()> {
         // One large request for the disk instead of one for each chunk. FADV_SEQUENTIAL would hold for the whole open
         // file, which readers at the tail share.

@@ -48,9 +48,6 @@ pub struct Profiles {
 
 impl Profiles {
     /// Those of the user who runs this.
-    ///
-    /// # Errors
-    /// [`ProfileError::Homeless`].
     pub fn of_user() -> Result<Profiles> {
         let set = |name| std::env::var_os(name).filter(|value| !value.is_empty()).map(PathBuf::from);
         let config = set("XDG_CONFIG_HOME").or_else(|| set("HOME").map(|home| home.join(".config")));

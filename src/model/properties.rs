@@ -41,9 +41,6 @@ impl Properties {
 
     /// The same for a node's own file, which decides where data is written and which Kafka's programs read too: they make
     /// nothing of UTF-16, so that it is refused.
-    ///
-    /// # Errors
-    /// [`NotText`].
     pub fn read_of_node(bytes: &[u8]) -> Result<Properties, NotText> {
         if matches!(Letters::of(bytes), Letters::Utf16(..)) { Err(NotText::Utf16) } else { Properties::read(bytes) }
     }

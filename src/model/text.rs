@@ -110,9 +110,6 @@ impl NotText {
 }
 
 /// The text that the bytes are, without a mark in front.
-///
-/// # Errors
-/// [`NotText`].
 pub fn decode(bytes: &[u8]) -> Result<Cow<'_, str>, NotText> {
     let body = match Letters::of(bytes) {
         Letters::Utf32 => return Err(NotText::Utf32),

@@ -48,12 +48,12 @@ pub struct BrokerSummary {
     /// Bytes in its log directories; `None` when it does not say.
     pub bytes: Option<i64>,
     /// Log directories with their disks.
-    pub log_dirs: Vec<LogDir>,
+    pub log_dirs: Vec<LogDirSpace>,
 }
 
 /// A log directory.
 #[derive(Clone, Debug, Serialize)]
-pub struct LogDir {
+pub struct LogDirSpace {
     /// Its path on the broker.
     pub path: String,
     /// Size of the disk; `None` when the broker does not say.
@@ -63,9 +63,6 @@ pub struct LogDir {
 }
 
 /// Lists brokers with what they lead and hold, those fenced included where the cluster tells.
-///
-/// # Errors
-/// [`crate::OpsError`] when the cluster cannot be asked.
 pub async fn list(cluster: &Cluster) -> Result<ClusterSummary> {
     let metadata = cluster.metadata(Topics::All).await?;
     let mut brokers: BTreeMap<i32, BrokerSummary> = BTreeMap::new();
@@ -125,7 +122,11 @@ pub async fn list(cluster: &Cluster) -> Result<ClusterSummary> {
         broker.log_dirs = answer
             .results
             .into_iter()
-            .map(|d| LogDir { path: d.log_dir, total_bytes: known(d.total_bytes), usable_bytes: known(d.usable_bytes) })
+            .map(|d| LogDirSpace {
+                path: d.log_dir,
+                total_bytes: known(d.total_bytes),
+                usable_bytes: known(d.usable_bytes),
+            })
             .collect();
     }
     Ok(ClusterSummary {

@@ -89,9 +89,6 @@ pub async fn nodes(cluster: &Cluster, side: Side, include_fenced: bool) -> Resul
 
 /// The handle to send administrative requests to: the cluster itself from the brokers' side, where each forwards them,
 /// and the active controller alone from the controllers' side, where none does.
-///
-/// # Errors
-/// [`crate::OpsError`] when the cluster cannot be asked.
 pub async fn administrator(cluster: &Cluster, side: Side) -> Result<Cluster> {
     if side == Side::Brokers {
         return Ok(cluster.clone());
@@ -104,9 +101,6 @@ pub async fn administrator(cluster: &Cluster, side: Side) -> Result<Cluster> {
 }
 
 /// Takes a node that will not come back off the list: a broker or a controller, as `node` says, asked from `side`.
-///
-/// # Errors
-/// [`crate::OpsError`] when the cluster cannot be asked, or refuses.
 pub async fn unregister(cluster: &Cluster, side: Side, node: Side, id: i32) -> Result<()> {
     let cluster = administrator(cluster, side).await?;
     let (name, error_code, error_message) = match node {

@@ -211,9 +211,6 @@ pub struct ResourceConfigs {
 }
 
 /// Reads all settings of some resources.
-///
-/// # Errors
-/// [`crate::OpsError`] when the cluster cannot be asked.
 pub async fn describe(cluster: &Cluster, resources: &[Resource], synonyms: bool) -> Result<Vec<ResourceConfigs>> {
     describe_at(cluster, Side::Brokers, resources, synonyms).await
 }
@@ -287,9 +284,6 @@ pub enum Change {
 }
 
 /// Changes settings of one resource, all or none; with `validate_only` only asks whether it could be done.
-///
-/// # Errors
-/// [`crate::OpsError`] when the cluster cannot be asked or says no.
 pub async fn alter(
     cluster: &Cluster,
     resource: &Resource,
@@ -343,9 +337,6 @@ pub async fn alter_at(
 }
 
 /// The names of all resources of one kind that have settings of their own (KIP-1142; before it of client metrics alone).
-///
-/// # Errors
-/// [`crate::OpsError`] when the cluster cannot be asked or says no.
 pub async fn list(cluster: &Cluster, kind: ResourceType) -> Result<Vec<String>> {
     let request = ListConfigResourcesRequest { resource_types: vec![kind as i8] };
     let answer = cluster.request(Target::Any, &request).await?;

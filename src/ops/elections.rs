@@ -86,9 +86,6 @@ pub async fn elect(
 }
 
 /// What [`elect`] would come to as things stand; asks for no election.
-///
-/// # Errors
-/// [`crate::OpsError`] when the cluster cannot be asked.
 pub async fn foresee(
     cluster: &Cluster,
     kind: ElectionType,

@@ -1,5 +1,11 @@
 //! What a verdict rests on: an active controller, and an answer of every broker that it is about. Metadata tells what its
 //! broker believes; without these two it may be hours old, and nothing may be called well on its word.
+//!
+//! The whole way: before a command, a Kafka-named tool, a REST answer, a runbook or `top` calls anything well,
+//! `ops/evidence` asks for the active controller and for a word of every broker that should serve, and each face says
+//! who is missing; `ops/causes` and `ops/in_sync` have the findings and the rules that all share. `client/silence`
+//! keeps that short: it tells a broker at work on an answer from one that hangs by a second connection, and remembers
+//! who did not answer.
 
 use std::fmt;
 use std::time::Duration;

@@ -37,9 +37,6 @@ pub struct Feature {
 }
 
 /// Reads the features as the node behind the address sees them.
-///
-/// # Errors
-/// [`crate::OpsError`] when the cluster cannot be asked.
 pub async fn describe(cluster: &Cluster, side: Side) -> Result<Features> {
     let cluster = cluster::administrator(cluster, side).await?;
     let connection = cluster.connection(Target::Any).await?;
@@ -70,9 +67,6 @@ pub enum UpgradeType {
 }
 
 /// Changes the levels of features, all or none; with `dry_run` only says whether it would.
-///
-/// # Errors
-/// [`crate::OpsError`] when the cluster cannot be asked.
 pub async fn update(
     cluster: &Cluster,
     side: Side,

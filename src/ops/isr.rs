@@ -11,7 +11,7 @@ use tokio::time::timeout;
 
 use super::cluster::{self, Side};
 use super::in_sync;
-use super::log_dirs::{self, LogDir};
+use super::log_dirs::{self, LogDirDescription};
 use super::quorum::{self, Quorum};
 use super::reassign::requests::moving;
 use super::topics::{self, DescribedTopic};
@@ -188,11 +188,11 @@ async fn measure(cluster: &Cluster, live: &BTreeSet<i32>, found: &mut [OutOfSync
     }
 }
 
-fn holds(dir: &LogDir, topic: &str, partition: i32) -> bool {
+fn holds(dir: &LogDirDescription, topic: &str, partition: i32) -> bool {
     dir.replicas.iter().any(|r| r.partition == partition && r.topic == topic)
 }
 
-fn size_of(dirs: &[LogDir], topic: &str, partition: i32) -> Option<i64> {
+fn size_of(dirs: &[LogDirDescription], topic: &str, partition: i32) -> Option<i64> {
     let mut replicas = dirs.iter().flat_map(|dir| &dir.replicas);
     replicas.find(|r| !r.is_future && r.partition == partition && r.topic == topic).map(|r| r.size)
 }

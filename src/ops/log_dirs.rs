@@ -12,7 +12,7 @@ use logbus_wire::messages::describe_log_dirs::DescribeLogDirsRequest;
 
 /// One directory of one broker.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
-pub struct LogDir {
+pub struct LogDirDescription {
     /// Its path on the broker.
     pub path: String,
     /// NONE, or why it is offline.
@@ -29,7 +29,7 @@ pub struct LogDir {
 /// From so many percent on a full disk may be why replicas on it fall behind.
 pub const FULL_PERCENT: u8 = 95;
 
-impl LogDir {
+impl LogDirDescription {
     /// How much of its disk is used, in percent; `None` when the broker does not say.
     pub fn used_percent(&self) -> Option<f64> {
         let (total, free) = (self.total_bytes?, self.usable_bytes?);
@@ -38,8 +38,8 @@ impl LogDir {
 }
 
 /// The fullest disk under these directories, in whole percent, where it is full.
-pub fn full_disk<'a>(dirs: impl IntoIterator<Item = &'a LogDir>) -> Option<u8> {
-    let fullest = dirs.into_iter().filter_map(LogDir::used_percent).max_by(f64::total_cmp)?;
+pub fn full_disk<'a>(dirs: impl IntoIterator<Item = &'a LogDirDescription>) -> Option<u8> {
+    let fullest = dirs.into_iter().filter_map(LogDirDescription::used_percent).max_by(f64::total_cmp)?;
     Some(fullest as u8).filter(|percent| *percent >= FULL_PERCENT)
 }
 
@@ -66,7 +66,7 @@ fn by_name<S: serde::Serializer>(code: &ErrorCode, out: S) -> std::result::Resul
 }
 
 /// The directories of one broker, or why it does not tell.
-pub type Directories = Result<Vec<LogDir>, ClientError>;
+pub type Directories = Result<Vec<LogDirDescription>, ClientError>;
 
 /// Asks brokers for their directories, each with its own answer.
 pub async fn describe(cluster: &Cluster, brokers: &[i32]) -> BTreeMap<i32, Directories> {
@@ -82,7 +82,7 @@ async fn of_broker(cluster: &Cluster, id: i32) -> Directories {
     let answer = cluster.request(Target::Broker(id), &DescribeLogDirsRequest { topics: None }).await?;
     ClientError::check(answer.error_code, None, || format!("cannot read the log directories of broker {id}"))?;
     let known = |bytes: i64| (bytes >= 0).then_some(bytes);
-    let directory = |d: logbus_wire::messages::describe_log_dirs::DescribeLogDirsResult| LogDir {
+    let directory = |d: logbus_wire::messages::describe_log_dirs::DescribeLogDirsResult| LogDirDescription {
         path: d.log_dir,
         error: ErrorCode::from_code(d.error_code),
         total_bytes: known(d.total_bytes),

@@ -95,9 +95,6 @@ pub enum MetricsError {
 }
 
 /// Asks an admin daemon, `http://127.0.0.1:8082`. The settings are those of a client: whom to trust, and who asks.
-///
-/// # Errors
-/// [`MetricsError`].
 pub async fn get(admin: &str, settings: &Properties, timeout: Duration) -> Result<Vec<Family>, MetricsError> {
     let (place, is_secure) = match admin.strip_prefix("https://") {
         Some(place) => (place, true),

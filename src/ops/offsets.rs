@@ -57,9 +57,6 @@ pub async fn get(
 }
 
 /// The partitions of all topics that `wanted` takes.
-///
-/// # Errors
-/// [`crate::OpsError`] when the cluster cannot be asked.
 pub async fn partitions(
     cluster: &Cluster,
     include_internal: bool,
@@ -75,9 +72,6 @@ pub async fn partitions(
 }
 
 /// Looks up one kind of offset in these partitions, and answers in their order.
-///
-/// # Errors
-/// [`crate::OpsError`] when the cluster cannot be asked.
 pub async fn look_up(cluster: &Cluster, all: &[At], at: OffsetAt, isolation: Isolation) -> Result<Vec<LookedUp>> {
     let mut found = cluster.list_offsets(all.iter().cloned().map(|p| (p, at)).collect::<Vec<_>>(), isolation).await?;
     let row =

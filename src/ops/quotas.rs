@@ -75,9 +75,6 @@ pub enum Filter {
 }
 
 /// Reads quotas: of entities that have exactly the parts of `filters` when `exact`, of those that have them at least otherwise.
-///
-/// # Errors
-/// [`crate::OpsError`] when the cluster cannot be asked or says no.
 pub async fn describe(cluster: &Cluster, filters: &[(EntityType, Filter)], exact: bool) -> Result<Vec<Quotas>> {
     let component = |(kind, filter): &(EntityType, Filter)| ComponentData {
         entity_type: kind.name().to_owned(),
@@ -108,9 +105,6 @@ pub async fn describe(cluster: &Cluster, filters: &[(EntityType, Filter)], exact
 }
 
 /// Changes quotas of one entity; `None` takes one away. With `validate_only` only asks whether it could be done.
-///
-/// # Errors
-/// [`crate::OpsError`] when the cluster cannot be asked or says no.
 pub async fn alter(
     cluster: &Cluster,
     entity: &[Part],

@@ -13,9 +13,6 @@ use logbus_wire::messages::delete_records::{DeleteRecordsPartition, DeleteRecord
 pub type Deleted = Result<i64, ErrorCode>;
 
 /// Deletes the records before an offset of each partition.
-///
-/// # Errors
-/// [`crate::OpsError`] when the cluster cannot be asked.
 pub async fn delete(cluster: &Cluster, before: &BTreeMap<At, i64>) -> Result<BTreeMap<At, Deleted>> {
     let names: Vec<String> =
         before.keys().map(|(topic, _)| topic.clone()).collect::<BTreeSet<_>>().into_iter().collect();
@@ -170,9 +167,6 @@ pub async fn plan(cluster: &Cluster, topic: &str, partitions: Option<&[i32]>, to
 }
 
 /// Carries out a plan, and says of each partition where it begins now.
-///
-/// # Errors
-/// [`crate::OpsError`] when the cluster cannot be asked.
 pub async fn trim(cluster: &Cluster, mut plan: Vec<Trim>) -> Result<Vec<Trim>> {
     let changed = plan.iter().filter(|t| t.records() > 0);
     let before: BTreeMap<At, i64> = changed.map(|t| ((t.topic.clone(), t.partition), t.to)).collect();

@@ -153,9 +153,6 @@ const fn is_not_for_us(code: ErrorCode) -> bool {
 
 /// What a broker that was restarted still lacks: it serves, is in sync wherever it has a replica, and follows the metadata
 /// if it has a vote. None is what recovered means.
-///
-/// # Errors
-/// [`crate::OpsError`] when the cluster cannot be asked.
 pub async fn not_recovered(cluster: &Cluster, id: i32) -> Result<Vec<String>> {
     let metadata = cluster.metadata(Topics::All).await?;
     let quorum = if_told("the metadata quorum is", quorum::describe(cluster, Side::Brokers).await, &mut Vec::new())?;

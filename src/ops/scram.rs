@@ -47,9 +47,6 @@ pub enum Change {
 }
 
 /// Reads the credentials of these users, or of all; those who have none are left out.
-///
-/// # Errors
-/// [`crate::OpsError`] when the cluster cannot be asked or says no.
 pub async fn describe(cluster: &Cluster, users: &[String]) -> Result<Vec<User>> {
     let named = || users.iter().map(|name| UserName { name: name.clone() }).collect();
     let request = DescribeUserScramCredentialsRequest { users: (!users.is_empty()).then(named) };
@@ -74,9 +71,6 @@ pub async fn describe(cluster: &Cluster, users: &[String]) -> Result<Vec<User>> 
 }
 
 /// Gives and takes credentials of one user.
-///
-/// # Errors
-/// [`crate::OpsError`] when the cluster cannot be asked or says no.
 pub async fn alter(cluster: &Cluster, user: &str, changes: &[Change]) -> Result<()> {
     let mut request = AlterUserScramCredentialsRequest::default();
     for change in changes {

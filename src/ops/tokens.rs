@@ -42,9 +42,6 @@ fn shown(kind: &str, name: &str) -> String {
 
 /// Makes a token that lives for `max_lifetime_ms` at most, for the user who asks or for `owner`; -1 leaves the time to the
 /// brokers.
-///
-/// # Errors
-/// [`crate::OpsError`] when the cluster cannot be asked, or refuses.
 pub async fn create(
     cluster: &Cluster,
     owner: Option<&Principal>,

@@ -6,7 +6,7 @@ use super::evidence::Evidence;
 use super::groups::{self, PartitionLag};
 use super::health::{self, Level, Limits, Look};
 use super::in_sync;
-use super::lag::{Standing, Verdict};
+use super::lag::{GroupPosition, Verdict};
 use super::reassign::progress;
 use super::restart;
 use crate::{OpsError, Result};
@@ -163,7 +163,7 @@ fn above_limit(name: &str, rows: &[PartitionLag], limit: u64) -> Option<String> 
         Some(_) => true,
         None => row.committed.is_none() && row.end > row.start && lag > limit,
     };
-    let past = rows.iter().find_map(|row| Some((row, row.standing().filter(Standing::is_past_end)?)));
+    let past = rows.iter().find_map(|row| Some((row, row.standing().filter(GroupPosition::is_past_end)?)));
     if !rows.iter().any(|row| row.committed.is_some() && row.lag.is_some()) {
         return Some(format!("{name} has committed nothing"));
     }
@@ -208,7 +208,7 @@ mod tests {
             leader_epoch: None,
             start: Some(start),
             end: Some(end),
-            lag: Some(Standing { committed, start, end }.lag()),
+            lag: Some(GroupPosition { committed, start, end }.lag()),
             member: None,
             error: None,
         }

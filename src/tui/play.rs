@@ -20,9 +20,6 @@ const FRAME: Duration = Duration::from_millis(200);
 
 /// Shows a recording from a moment on, in milliseconds since the epoch, or from its beginning. With `once` the frame of that
 /// moment, or of the last, is printed.
-///
-/// # Errors
-/// [`TopError`].
 pub async fn replay(recording: Recording, at: Option<i64>, options: Options) -> Result<(), TopError> {
     let (from, until) = recording.span();
     let (events, damage) = (recording.events.clone(), recording.damage.clone());

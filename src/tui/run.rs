@@ -1,4 +1,6 @@
 //! The part that touches the cluster: a task for each part that is looked at, one for each question and act, the clock.
+//!
+//! `terminal`, `once` and `record` are its parts: it starts them, and they use its types.
 
 use std::io::{self, Write as _};
 use std::path::PathBuf;
@@ -114,9 +116,6 @@ pub async fn run(source: impl Source, operator: impl Operator, options: Options)
 }
 
 /// What one frame would be drawn from, and what is missing in it: for who shows it in another form.
-///
-/// # Errors
-/// [`TopError::Unanswered`].
 pub async fn look(source: impl Source, options: Options) -> Result<(Picture, Vec<Lack>), TopError> {
     let (model, lacks) = once::look(&Arc::new(source), at_first(&options), &options).await?;
     Ok((model.picture, lacks))

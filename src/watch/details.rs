@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 use super::rows::{Health, Row};
 use logbus_client::{At, ClientError, Cluster, Consumer, ConsumerConfig, Isolation, OffsetAt, StartAt};
 use logbus_ops::configs::{self, Resource, Source as Place};
-use logbus_ops::log_dirs::{self, LogDir};
+use logbus_ops::log_dirs::{self, LogDirDescription};
 
 /// So many records are read at once.
 const RECORDS: usize = 200;
@@ -48,7 +48,7 @@ pub type Told<T> = Result<T, String>;
 #[derive(Clone, Debug)]
 pub enum Answer {
     /// Directories and settings, each as far as they are told.
-    Broker(Told<Vec<LogDir>>, Told<Vec<Setting>>),
+    Broker(Told<Vec<LogDirDescription>>, Told<Vec<Setting>>),
     /// Settings.
     Topic(Vec<Setting>),
     /// Records.

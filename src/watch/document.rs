@@ -9,7 +9,7 @@ use super::events::Incident;
 use super::findings::{findings, lacks};
 use super::partition::State;
 use super::rows::{self, BrokerRow, GroupRow, Health, PartitionRow, Row as _, TopicRow};
-use super::samples::Standing;
+use super::samples::BrokerStatus;
 use logbus_ops::times::rfc3339;
 
 /// So many partitions with something wrong are listed; the counts tell of all.
@@ -249,9 +249,9 @@ impl From<BrokerRow> for Broker {
             endpoint: row.endpoint,
             rack: row.rack,
             state: match row.standing {
-                Standing::Serves => "serves",
-                Standing::Silent => "no answer",
-                Standing::Fenced => "fenced",
+                BrokerStatus::Serves => "serves",
+                BrokerStatus::Silent => "no answer",
+                BrokerStatus::Fenced => "fenced",
             },
             since: row.out.map(|since| rfc3339(since.at)),
             is_controller: row.controller,
@@ -326,9 +326,9 @@ mod tests {
         picture.take(Looked { part, begun: 1_000, at: 1_000, answer: Ok(look) });
     }
 
-    fn brokers(standing: Standing) -> Look {
+    fn brokers(standing: BrokerStatus) -> Look {
         let node = |id, standing| Node { id, standing, ..Node::default() };
-        let nodes = vec![node(1, Standing::Serves), node(2, standing)];
+        let nodes = vec![node(1, BrokerStatus::Serves), node(2, standing)];
         Look::Brokers(Brokers { controller: Some(1), nodes, ..Brokers::default() })
     }
 
@@ -348,10 +348,10 @@ mod tests {
     #[test]
     fn the_level_is_that_of_the_worst_and_its_cause_is_told_as_top_tells_it() {
         let mut picture = Picture::default();
-        answered(&mut picture, Part::Brokers, brokers(Standing::Serves));
+        answered(&mut picture, Part::Brokers, brokers(BrokerStatus::Serves));
         answered(&mut picture, Part::Partitions, partitions());
         assert_eq!(picture.document().level, Level::Ok);
-        answered(&mut picture, Part::Brokers, brokers(Standing::Silent));
+        answered(&mut picture, Part::Brokers, brokers(BrokerStatus::Silent));
         let told = picture.document();
         assert_eq!((told.level, told.partitions.len()), (Level::Fail, 1));
         assert_eq!(told.findings[0].cause, "broker 2 does not answer since 00:00:01Z");

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, HashMap, VecDeque};
 use serde::{Deserialize, Serialize};
 
 use super::merge::{Before, find_group, find_topic};
-use super::samples::{BrokerSample, GroupSample, PartitionSample, Snapshot, Standing, TopicSample};
+use super::samples::{BrokerSample, BrokerStatus, GroupSample, PartitionSample, Snapshot, TopicSample};
 
 /// How many incidents are kept.
 const KEPT: usize = 200;
@@ -47,16 +47,16 @@ pub(super) fn record(log: &mut VecDeque<Incident>, before: &Before, now: &Snapsh
 }
 
 fn brokers(old: &[BrokerSample], new: &Snapshot, say: &mut impl FnMut(bool, String)) {
-    let before: HashMap<i32, Standing> = old.iter().map(|b| (b.id, b.standing)).collect();
+    let before: HashMap<i32, BrokerStatus> = old.iter().map(|b| (b.id, b.standing)).collect();
     for b in &new.brokers {
-        let text = match (before.get(&b.id).copied().unwrap_or(Standing::Fenced), b.standing) {
+        let text = match (before.get(&b.id).copied().unwrap_or(BrokerStatus::Fenced), b.standing) {
             (was, is) if was == is => continue,
-            (_, Standing::Silent) => "does not answer",
-            (_, Standing::Fenced) => "is fenced",
-            (Standing::Silent, Standing::Serves) => "answers again",
-            (_, Standing::Serves) => "joined",
+            (_, BrokerStatus::Silent) => "does not answer",
+            (_, BrokerStatus::Fenced) => "is fenced",
+            (BrokerStatus::Silent, BrokerStatus::Serves) => "answers again",
+            (_, BrokerStatus::Serves) => "joined",
         };
-        say(b.standing != Standing::Serves, format!("broker {} {text}", b.id));
+        say(b.standing != BrokerStatus::Serves, format!("broker {} {text}", b.id));
     }
     for b in old.iter().filter(|b| new.brokers.iter().all(|now| now.id != b.id)) {
         say(true, format!("broker {} is no longer registered", b.id));
@@ -164,7 +164,7 @@ mod tests {
     use super::super::samples::Since;
     use super::*;
 
-    fn broker(id: i32, standing: Standing) -> BrokerSample {
+    fn broker(id: i32, standing: BrokerStatus) -> BrokerSample {
         BrokerSample { id, standing, ..Default::default() }
     }
 
@@ -200,9 +200,9 @@ mod tests {
 
     #[test]
     fn a_lost_broker_reads_like_an_incident_log() {
-        let before = Snapshot { brokers: vec![broker(3, Standing::Serves)], ..cluster(Some(3), &[1, 2, 3], 2) };
-        let silent = Snapshot { brokers: vec![broker(3, Standing::Silent)], ..before.clone() };
-        let after = Snapshot { brokers: vec![broker(3, Standing::Fenced)], ..cluster(Some(1), &[1, 2], 1) };
+        let before = Snapshot { brokers: vec![broker(3, BrokerStatus::Serves)], ..cluster(Some(3), &[1, 2, 3], 2) };
+        let silent = Snapshot { brokers: vec![broker(3, BrokerStatus::Silent)], ..before.clone() };
+        let after = Snapshot { brokers: vec![broker(3, BrokerStatus::Fenced)], ..cluster(Some(1), &[1, 2], 1) };
         assert_eq!(changes(&before, &silent), ["broker 3 does not answer"]);
         assert_eq!(
             changes(&silent, &after),
@@ -218,7 +218,8 @@ mod tests {
 
     #[test]
     fn losing_and_finding_the_controller_is_told() {
-        let led = Snapshot { brokers: vec![broker(1, Standing::Serves)], controller: Some(2), ..Snapshot::default() };
+        let led =
+            Snapshot { brokers: vec![broker(1, BrokerStatus::Serves)], controller: Some(2), ..Snapshot::default() };
         let lost = Snapshot { controller: None, leaderless: Some(Since::default()), ..led.clone() };
         assert_eq!(changes(&led, &lost), ["no controller is active"]);
         assert_eq!(changes(&lost, &led), ["controller 2 is active"]);

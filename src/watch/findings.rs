@@ -7,7 +7,7 @@ use super::partition::Trust;
 use super::parts::Part;
 use super::picture::Picture;
 use super::rows::Health;
-use super::samples::{BrokerSample, Since, Standing};
+use super::samples::{BrokerSample, BrokerStatus, Since};
 use logbus_model::OFFSETS_TOPIC;
 use logbus_ops::causes::{self, Cause, Placed};
 use logbus_ops::evidence::{Evidence, Missing};
@@ -94,7 +94,7 @@ pub fn findings(picture: &Picture) -> Vec<Finding> {
     }
     for cause in away(picture) {
         let broker = snapshot.brokers.iter().find(|b| b.id == cause.broker);
-        let is_silent = broker.is_some_and(|b| b.standing == Standing::Silent);
+        let is_silent = broker.is_some_and(|b| b.standing == BrokerStatus::Silent);
         let what = if is_silent { "does not answer" } else { "is fenced" };
         let since = broker.and_then(|b| b.out.as_ref()).map(|since| format!(" {}", format::since(since)));
         let text = format!("broker {} {what}{}", cause.broker, since.unwrap_or_default());
@@ -117,7 +117,7 @@ pub fn findings(picture: &Picture) -> Vec<Finding> {
     for p in partitions().filter(|p| p.leader.is_some()) {
         trust.out(p).into_iter().filter(|id| !is_away(id)).for_each(|id| *behind.entry(id).or_default() += 1);
     }
-    for broker in snapshot.brokers.iter().filter(|b| b.standing == Standing::Serves) {
+    for broker in snapshot.brokers.iter().filter(|b| b.standing == BrokerStatus::Serves) {
         let Some(percent) = broker.full_disk else { continue };
         let out = behind.remove(&broker.id).map(|out| format::plural(out, "replica out", "replicas out"));
         let cause = format!("the disk of broker {} is {percent} % full", broker.id);
@@ -151,13 +151,14 @@ pub fn named(ids: &BTreeSet<i32>) -> String {
 fn away(picture: &Picture) -> Vec<Cause> {
     let snapshot = &picture.snapshot;
     // Nearly always, and then nobody has to go through all partitions and groups.
-    if snapshot.brokers.iter().all(|b| b.standing == Standing::Serves) {
+    if snapshot.brokers.iter().all(|b| b.standing == BrokerStatus::Serves) {
         return Vec::new();
     }
     let of = |standing| snapshot.brokers.iter().filter(move |b| b.standing == standing);
     let missing = |b: &BrokerSample| Missing::Broker { id: b.id, address: b.endpoint.clone(), why: String::new() };
-    let evidence = Evidence { controller: snapshot.controller, missing: of(Standing::Silent).map(missing).collect() };
-    let fenced: BTreeSet<i32> = of(Standing::Fenced).map(|b| b.id).collect();
+    let evidence =
+        Evidence { controller: snapshot.controller, missing: of(BrokerStatus::Silent).map(missing).collect() };
+    let fenced: BTreeSet<i32> = of(BrokerStatus::Fenced).map(|b| b.id).collect();
     let placed = snapshot
         .topics
         .iter()
@@ -182,8 +183,8 @@ mod tests {
     use super::super::samples::{GroupOffset, GroupSample, PartitionSample, TopicSample};
     use super::*;
 
-    fn broker(id: i32, standing: Standing, since: i64) -> BrokerSample {
-        let out = (standing != Standing::Serves).then(|| Since { at: since, ..Since::default() });
+    fn broker(id: i32, standing: BrokerStatus, since: i64) -> BrokerSample {
+        let out = (standing != BrokerStatus::Serves).then(|| Since { at: since, ..Since::default() });
         BrokerSample { id, standing, out, ..Default::default() }
     }
 
@@ -206,7 +207,7 @@ mod tests {
 
     #[test]
     fn one_broker_that_is_away_explains_all_that_comes_of_it() {
-        let brokers = vec![broker(1, Standing::Serves, 0), broker(3, Standing::Silent, 44_534_000)];
+        let brokers = vec![broker(1, BrokerStatus::Serves, 0), broker(3, BrokerStatus::Silent, 44_534_000)];
         let partitions = vec![partition(0, Some(1), &[1, 3], &[1]), partition(1, None, &[3], &[3])];
         assert_eq!(
             said(&picture(brokers, partitions)),
@@ -219,9 +220,9 @@ mod tests {
     fn the_controller_comes_first_and_then_whoever_takes_the_most_with_him() {
         let at = |s: i64| 44_534_000 + s * 1000;
         let brokers = vec![
-            broker(1, Standing::Fenced, at(0)),
-            broker(2, Standing::Silent, at(60)),
-            broker(3, Standing::Serves, 0),
+            broker(1, BrokerStatus::Fenced, at(0)),
+            broker(2, BrokerStatus::Silent, at(60)),
+            broker(3, BrokerStatus::Serves, 0),
         ];
         let mut picture = picture(brokers, vec![partition(0, Some(2), &[1, 2, 3], &[1, 2, 3])]);
         picture.snapshot.leaderless = Some(Since { at: at(0), ..Since::default() });
@@ -241,7 +242,7 @@ mod tests {
 
     #[test]
     fn a_replica_that_lags_on_a_broker_that_answers_is_a_cause_of_its_own_and_a_move_is_none() {
-        let brokers = vec![broker(1, Standing::Serves, 0), broker(2, Standing::Serves, 0)];
+        let brokers = vec![broker(1, BrokerStatus::Serves, 0), broker(2, BrokerStatus::Serves, 0)];
         let moving = PartitionSample { made: vec![2], ..partition(1, Some(1), &[1, 2], &[1]) };
         let lagging = partition(0, Some(1), &[1, 2], &[1]);
         assert_eq!(said(&picture(brokers.clone(), vec![moving.clone()])), [] as [&str; 0]);
@@ -249,17 +250,17 @@ mod tests {
             said(&picture(brokers, vec![lagging, moving])),
             ["broker 2 answers and is behind: 1 replica out > logbus isr"]
         );
-        let full = BrokerSample { full_disk: Some(98), ..broker(2, Standing::Serves, 0) };
+        let full = BrokerSample { full_disk: Some(98), ..broker(2, BrokerStatus::Serves, 0) };
         let lagging = partition(0, Some(1), &[1, 2], &[1]);
         assert_eq!(
-            said(&picture(vec![broker(1, Standing::Serves, 0), full], vec![lagging])),
+            said(&picture(vec![broker(1, BrokerStatus::Serves, 0), full], vec![lagging])),
             ["the disk of broker 2 is 98 % full: 1 replica out > logbus brokers log-dirs 2"]
         );
     }
 
     #[test]
     fn when_nobody_answers_that_is_the_cause() {
-        let mut picture = picture(vec![broker(1, Standing::Serves, 0)], vec![partition(0, Some(1), &[1], &[1])]);
+        let mut picture = picture(vec![broker(1, BrokerStatus::Serves, 0)], vec![partition(0, Some(1), &[1], &[1])]);
         let answer: Result<Look, String> = Err("refused".into());
         picture.seen.note(&Looked { part: Part::Brokers, begun: 44_534_000, at: 44_536_000, answer });
         assert_eq!(

@@ -3,7 +3,7 @@
 use std::collections::{BTreeSet, HashMap};
 
 use super::parts::{Brokers, ByPartition, Groups, Look, Node, Sizes};
-use super::samples::{BrokerSample, GroupOffset, GroupSample, Since, Snapshot, Standing, TopicSample, Waiting};
+use super::samples::{BrokerSample, BrokerStatus, GroupOffset, GroupSample, Since, Snapshot, TopicSample, Waiting};
 
 /// What was there before, where somebody may want to tell of the difference.
 #[derive(Debug)]
@@ -63,7 +63,7 @@ impl Snapshot {
                 endpoint: node.endpoint,
                 rack: node.rack,
                 standing: node.standing,
-                out: (node.standing != Standing::Serves).then(|| since(&old.out, node.why)),
+                out: (node.standing != BrokerStatus::Serves).then(|| since(&old.out, node.why)),
                 ..old
             }
         };
@@ -84,7 +84,7 @@ impl Snapshot {
                 or_before: before.is_empty(),
                 why: "not listed".to_owned(),
             });
-            self.brokers.push(BrokerSample { id, standing: Standing::Fenced, out: Some(out), ..old });
+            self.brokers.push(BrokerSample { id, standing: BrokerStatus::Fenced, out: Some(out), ..old });
         }
         self.brokers.sort_by_key(|b| b.id);
     }
@@ -201,7 +201,7 @@ mod tests {
     use super::super::samples::PartitionSample;
     use super::*;
 
-    fn node(id: i32, standing: Standing) -> Node {
+    fn node(id: i32, standing: BrokerStatus) -> Node {
         Node { id, standing, why: "no answer".into(), ..Node::default() }
     }
 
@@ -222,11 +222,11 @@ mod tests {
     #[test]
     fn a_broker_is_out_since_the_first_look_that_missed_it_whatever_it_is_called_then() {
         let mut s = Snapshot::default();
-        s.take(brokers(vec![node(1, Standing::Serves)]), 1);
-        s.take(brokers(vec![node(1, Standing::Silent)]), 2);
-        s.take(brokers(vec![node(1, Standing::Fenced)]), 3);
+        s.take(brokers(vec![node(1, BrokerStatus::Serves)]), 1);
+        s.take(brokers(vec![node(1, BrokerStatus::Silent)]), 2);
+        s.take(brokers(vec![node(1, BrokerStatus::Fenced)]), 3);
         assert_eq!(s.brokers[0].out.as_ref().map(|since| since.at), Some(2));
-        s.take(brokers(vec![node(1, Standing::Serves)]), 4);
+        s.take(brokers(vec![node(1, BrokerStatus::Serves)]), 4);
         assert_eq!(s.brokers[0].out, None);
     }
 
@@ -234,8 +234,8 @@ mod tests {
     fn a_broker_that_only_replicas_name_is_out() {
         let mut s = Snapshot::default();
         s.take(topic(1, 1), 1);
-        s.take(brokers(vec![node(1, Standing::Serves)]), 2);
-        assert_eq!(s.brokers.iter().map(|b| (b.id, b.standing)).collect::<Vec<_>>()[1], (7, Standing::Fenced));
+        s.take(brokers(vec![node(1, BrokerStatus::Serves)]), 2);
+        assert_eq!(s.brokers.iter().map(|b| (b.id, b.standing)).collect::<Vec<_>>()[1], (7, BrokerStatus::Fenced));
     }
 
     #[test]

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 
 use super::parts::Part;
 use super::picture::Picture;
-use super::samples::{PartitionSample, Snapshot, Standing};
+use super::samples::{BrokerStatus, PartitionSample, Snapshot};
 use logbus_ops::in_sync;
 
 /// How a partition is, worst last.
@@ -58,7 +58,7 @@ impl Trust {
         let is_fresh = |part| picture.seen.failing(part).is_none() && picture.is_fresh(part);
         let Snapshot { brokers, leaderless, .. } = &picture.snapshot;
         Trust {
-            away: brokers.iter().filter(|b| b.standing != Standing::Serves).map(|b| b.id).collect(),
+            away: brokers.iter().filter(|b| b.standing != BrokerStatus::Serves).map(|b| b.id).collect(),
             is_vouched: leaderless.is_none() && is_fresh(Part::Brokers) && is_fresh(Part::Partitions),
         }
     }

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-use super::samples::{GroupSample, Since, Standing, TopicSample, Waiting};
+use super::samples::{BrokerStatus, GroupSample, Since, TopicSample, Waiting};
 use logbus_ops::quorum::Quorum;
 use logbus_ops::reassign::progress::Progress;
 use logbus_ops::transactions::Described;
@@ -106,7 +106,7 @@ impl Looked {
     pub fn tells_of_silence(&self) -> bool {
         match &self.answer {
             Ok(Look::Brokers(told)) => {
-                told.leaderless.is_some() || told.nodes.iter().any(|node| node.standing == Standing::Silent)
+                told.leaderless.is_some() || told.nodes.iter().any(|node| node.standing == BrokerStatus::Silent)
             }
             Ok(_) => false,
             Err(_) => self.part == Part::Brokers,
@@ -171,7 +171,7 @@ pub struct Node {
     /// `broker.rack`.
     pub rack: Option<String>,
     /// Whether it serves.
-    pub standing: Standing,
+    pub standing: BrokerStatus,
     /// What came instead of an answer.
     pub why: String,
 }

@@ -6,7 +6,7 @@ use super::merge::find_group;
 use super::partition::{State, Trust};
 use super::parts::Part;
 use super::picture::Picture;
-use super::samples::{GroupOffset, GroupSample, PartitionSample, Since, Standing, TopicSample};
+use super::samples::{BrokerStatus, GroupOffset, GroupSample, PartitionSample, Since, TopicSample};
 use super::verdict::{Doing, Verdict, drains_in_ms};
 
 /// How bad a row is; decides its colour and whether "faults only" shows it.
@@ -164,7 +164,7 @@ pub struct BrokerRow {
     /// Whether it is the active controller.
     pub controller: bool,
     /// Whether it serves.
-    pub standing: Standing,
+    pub standing: BrokerStatus,
     /// Since when it does not.
     pub out: Option<Since>,
     /// Whether it was asked lately.
@@ -279,7 +279,7 @@ impl Row for BrokerRow {
         self.id.to_string()
     }
     fn health(&self) -> Health {
-        if self.standing != Standing::Serves || self.failed_dirs > 0 {
+        if self.standing != BrokerStatus::Serves || self.failed_dirs > 0 {
             Health::Broken
         } else if self.out_of_sync > 0 {
             Health::AtRisk
@@ -320,7 +320,8 @@ pub fn offsets(picture: &Picture, group: &str) -> Vec<OffsetRow> {
 /// much as all the rest.
 pub fn totals(picture: &Picture, topics: &[TopicRow], groups: &[GroupRow]) -> Totals {
     let count = |standing| picture.snapshot.brokers.iter().filter(|b| b.standing == standing).count();
-    let mut t = Totals { silent: count(Standing::Silent), fenced: count(Standing::Fenced), ..Totals::default() };
+    let mut t =
+        Totals { silent: count(BrokerStatus::Silent), fenced: count(BrokerStatus::Fenced), ..Totals::default() };
     for (topic, row) in picture.snapshot.topics.iter().zip(topics) {
         t.partitions += row.partitions;
         t.tally.join(&row.tally);

@@ -53,7 +53,7 @@ pub struct Since {
 /// Whether a broker serves.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-pub enum Standing {
+pub enum BrokerStatus {
     /// It answers.
     #[default]
     Serves,
@@ -74,7 +74,7 @@ pub struct BrokerSample {
     /// `broker.rack`.
     pub rack: Option<String>,
     /// Whether it serves.
-    pub standing: Standing,
+    pub standing: BrokerStatus,
     /// Since when it does not.
     pub out: Option<Since>,
     /// Bytes in its log directories, where DescribeLogDirs is allowed.

@@ -13,7 +13,7 @@ use super::details::{self, Answer, Question};
 use super::looks::Source;
 use super::open_transactions;
 use super::parts::{Brokers, ByPartition, Disk, Gap, Groups, Look, Node, Part, Sizes};
-use super::samples::{GroupOffset, GroupSample, PartitionSample, Since, Standing, TopicSample, Waiting};
+use super::samples::{BrokerStatus, GroupOffset, GroupSample, PartitionSample, Since, TopicSample, Waiting};
 use logbus_client::{ClientConfig, Cluster, Isolation, Metadata, OffsetAt, Topics};
 use logbus_model::TimestampMs;
 use logbus_ops::cluster::{self, Side};
@@ -115,7 +115,7 @@ impl ClusterSource {
                 let node = |n: cluster::Node| Node {
                     id: n.id,
                     endpoint: n.address(),
-                    standing: if n.fenced { Standing::Fenced } else { Standing::Serves },
+                    standing: if n.fenced { BrokerStatus::Fenced } else { BrokerStatus::Serves },
                     rack: n.rack,
                     why: String::new(),
                 };
@@ -146,15 +146,15 @@ impl ClusterSource {
             match missing {
                 Missing::Controller { why } => told.leaderless = Some(why),
                 Missing::Broker { id, why, .. } => {
-                    let silent = told.nodes.iter_mut().find(|n| n.id == id && n.standing == Standing::Serves);
+                    let silent = told.nodes.iter_mut().find(|n| n.id == id && n.standing == BrokerStatus::Serves);
                     if let Some(node) = silent {
-                        (node.standing, node.why) = (Standing::Silent, why);
+                        (node.standing, node.why) = (BrokerStatus::Silent, why);
                     }
                 }
             }
         }
         told.nodes.sort_by_key(|n| n.id);
-        let silent = told.nodes.iter().filter(|n| n.standing == Standing::Silent).map(|n| n.id).collect();
+        let silent = told.nodes.iter().filter(|n| n.standing == BrokerStatus::Silent).map(|n| n.id).collect();
         *self.away.lock() = Away { silent, controller: told.leaderless.is_some() };
         Ok(told)
     }
@@ -361,10 +361,10 @@ fn sample(group: &DescribedGroup, rows: &[PartitionLag]) -> GroupSample {
     }
 }
 
-fn add(told: &mut Sizes, id: i32, dirs: Vec<log_dirs::LogDir>) {
+fn add(told: &mut Sizes, id: i32, dirs: Vec<log_dirs::LogDirDescription>) {
     let bytes = |n: i64| u64::try_from(n).unwrap_or(0);
     // A broker that does not speak of its disks has unknown ones, not empty ones.
-    let sum = |pick: fn(&log_dirs::LogDir) -> Option<i64>| {
+    let sum = |pick: fn(&log_dirs::LogDirDescription) -> Option<i64>| {
         dirs.iter().map(pick).sum::<Option<i64>>().filter(|_| !dirs.is_empty()).map(bytes)
     };
     let mut disk = Disk {

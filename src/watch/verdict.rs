@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use super::format;
 use super::history::{GroupSeries, History};
 use super::samples::{GroupOffset, GroupSample, Waiting};
-use logbus_ops::lag::{self, Facts, Reader, Standing, Watched};
+use logbus_ops::lag::{self, Facts, GroupPosition, Reader, Watched};
 
 /// Watched for less than this, a step of commits looks like a fast reader, and the time between two like a slow one.
 const LEAST_S: f64 = 10.0;
@@ -162,7 +162,7 @@ fn facts(group: &GroupSample, o: &GroupOffset, watched: Option<&GroupSeries>, no
     let signed = |n: u64| i64::try_from(n).unwrap_or(i64::MAX);
     let reads_nothing = |waiting: &Waiting| waiting.written.is_none() && o.committed == Some(waiting.committed);
     Facts {
-        standing: o.start.zip(o.end).map(|(start, end)| Standing { committed: o.committed, start, end }),
+        standing: o.start.zip(o.end).map(|(start, end)| GroupPosition { committed: o.committed, start, end }),
         counted: if o.waiting.as_ref().is_some_and(reads_nothing) {
             // Ends of transactions may be left.
             Some(0)

@@ -1,6 +1,8 @@
 //! What requests change, for the audit trail: a line for each thing that one is about, with what became of it.
 //!
 //! Each request says it of itself and its answer ([`Changes`]), so that a line tells what was done and not what was asked for.
+//!
+//! It and `call` name each other: every request that is decoded there is watched from here.
 
 mod rights;
 mod topics;

@@ -1,4 +1,6 @@
 //! Envelope (58): what clients asked of other brokers, to be decided by this node's controller.
+//!
+//! It and `table` name each other: an envelope has a row there, and so has the request inside it.
 
 use std::future::Future;
 use std::net::SocketAddr;

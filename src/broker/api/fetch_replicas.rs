@@ -10,7 +10,7 @@ use crate::runtime::partition::{FollowerRead, Partition};
 use crate::runtime::waiters::FetchWaiter;
 use logbus_model::{BrokerId, Offset, TimestampMs};
 use logbus_state::metadata::MetadataImage;
-use logbus_state::partition::Standing;
+use logbus_state::partition::ReplicaEligibility;
 use logbus_wire::messages::fetch::FetchRequest;
 
 /// How long news of a high watermark wait for records to go with: a busy partition tells it with the next records, and
@@ -25,7 +25,7 @@ const KNOWS_REPLICAS: i16 = 11;
 pub(super) struct FollowerOf {
     id: BrokerId,
     broker_epoch: i64,
-    standing: Standing,
+    standing: ReplicaEligibility,
     now: TimestampMs,
 }
 

@@ -2,6 +2,15 @@
 //!
 //! A listener that asks for a login has a [`Login`] for each connection, which takes every frame before the table does. Before
 //! somebody is in, ApiVersions is all that it leaves to the table. `exchange` has the messages of the mechanisms.
+//!
+//! The whole way: `net/listener` has a connection shake hands in its own task (`net/tls`, over the stores that
+//! `credentials/store` read); `net/connection` then works on a `net/transport`, plain or TLS. At a listener that wants
+//! a login, `api/login` takes every frame until it knows who is there, by `runtime/logins`. Who that is stands in the
+//! request's `Origin`; `runtime/access` makes its `Rights` of the image's entries by `state/access`, once a request.
+//! The gate asks for what a row of the table wants of the cluster, handlers for topics and groups, `api/screening` for
+//! what the controller is to decide. `admin/door` finds out who asks over HTTP, by the same rules. What he asks for
+//! then passes the gate in his name: here through `net/in_process`, at other brokers in an Envelope that
+//! `api/on_behalf` opens.
 
 mod bearer_message;
 mod exchange;

@@ -1,5 +1,7 @@
 //! Envelope (58) among brokers: requests of somebody who has logged in at another broker's admin daemon. They are served as if he
 //! had logged in here, by the same gate, so that every broker judges by the same rules.
+//!
+//! So it names `gate`, whose table names it: an envelope is a request that holds another.
 
 use std::io;
 use std::net::SocketAddr;

@@ -1,4 +1,6 @@
 //! Whether somebody may do something: asked by every API, decided by the metadata's access control lists.
+//!
+//! It and `broker` name each other: a broker owns the rules, and gets its method to ask them here.
 
 use std::sync::Arc;
 

@@ -34,7 +34,7 @@ use logbus_state::metadata::{
     ConfigKind, ConfigResource, DirectoryId, KRAFT_FEATURE, LocalChange, MetadataImage, MetadataUpdate, PartitionImage,
     RecoveryState, TRANSACTION_FEATURE,
 };
-use logbus_state::partition::{Assignment, Standing};
+use logbus_state::partition::{Assignment, ReplicaEligibility};
 use logbus_state::replication::ReplicaKey;
 use logbus_wire::messages::api_versions::{ApiVersionsResponse, FinalizedFeatureKey, SupportedFeatureKey};
 
@@ -141,7 +141,7 @@ impl Broker {
     }
 
     /// What the metadata says of a broker now.
-    pub fn standing(&self, id: BrokerId) -> Standing {
+    pub fn standing(&self, id: BrokerId) -> ReplicaEligibility {
         standing(&self.metadata.peek(), id)
     }
 
@@ -417,8 +417,8 @@ impl Broker {
     }
 }
 
-fn standing(image: &MetadataImage, id: BrokerId) -> Standing {
-    image.broker(id).map_or_else(Standing::default, |registration| Standing {
+fn standing(image: &MetadataImage, id: BrokerId) -> ReplicaEligibility {
+    image.broker(id).map_or_else(ReplicaEligibility::default, |registration| ReplicaEligibility {
         epoch: Some(registration.epoch),
         active: registration.is_active(),
     })

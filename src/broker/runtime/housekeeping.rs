@@ -21,7 +21,7 @@ use logbus_log::files::{Space, keep_reserve, spend_reserve, write_clean_shutdown
 use logbus_log::{Log, LogError};
 use logbus_model::{Offset, TimestampMs};
 
-/// How often the thread looks whether a chore is due.
+/// How often the thread looks whether a task is due.
 const TICK: Duration = Duration::from_millis(500);
 /// How often logs that nobody uses give back their files and indexes.
 const RELEASE_IDLE_EVERY: Duration = Duration::from_secs(60);
@@ -30,7 +30,7 @@ const DISK_CHECK_EVERY: Duration = Duration::from_secs(10);
 /// How often a replica that has no room for records hands over, at most: who takes over may have none either.
 const HAND_OVER_EVERY: Duration = Duration::from_secs(30);
 
-/// A chore's clock: due at once, then after each period.
+/// A task's clock: due at once, then after each period.
 struct Every {
     period: Duration,
     next: Instant,
@@ -187,7 +187,7 @@ impl<'a> Housekeeper<'a> {
         if self.rest.is_due() {
             self.let_rest();
         }
-        broker.replicas.dig(now);
+        broker.replicas.remove_deleted_dirs(now);
     }
 
     /// Takes in the partitions that left their rest, and marks the logs that want it. The pause between two runs of
@@ -247,12 +247,12 @@ impl<'a> Housekeeper<'a> {
                 attempt(broker, &partition, &|partition: &Arc<Partition>| retain(partition, now));
             }
         }
-        broker.replicas.dig(TimestampMs(i64::MAX));
+        broker.replicas.remove_deleted_dirs(TimestampMs(i64::MAX));
     }
 
-    fn each_stirred(&self, chore: impl Fn(&Arc<Partition>) -> Result<(), LogError>) {
+    fn each_stirred(&self, task: impl Fn(&Arc<Partition>) -> Result<(), LogError>) {
         for (partition, _) in self.stirred.values() {
-            attempt(self.broker, partition, &chore);
+            attempt(self.broker, partition, &task);
         }
     }
 
@@ -286,18 +286,18 @@ impl<'a> Housekeeper<'a> {
     }
 }
 
-/// Runs a chore over every partition whose log is open; a fault takes that partition's directory out of service, no
+/// Runs a task over every partition whose log is open; a fault takes that partition's directory out of service, no
 /// other.
-fn each(broker: &Broker, chore: impl Fn(&Arc<Partition>) -> Result<(), LogError>) {
+fn each(broker: &Broker, task: impl Fn(&Arc<Partition>) -> Result<(), LogError>) {
     for partition in broker.replicas.all() {
-        attempt(broker, &partition, &chore);
+        attempt(broker, &partition, &task);
     }
 }
 
-fn attempt(broker: &Broker, partition: &Arc<Partition>, chore: &impl Fn(&Arc<Partition>) -> Result<(), LogError>) {
+fn attempt(broker: &Broker, partition: &Arc<Partition>, task: &impl Fn(&Arc<Partition>) -> Result<(), LogError>) {
     if !partition.is_offline()
         && !partition.is_unopened()
-        && let Err(fault) = chore(partition)
+        && let Err(fault) = task(partition)
     {
         failed(broker, partition, &fault);
     }

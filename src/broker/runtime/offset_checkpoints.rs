@@ -122,41 +122,26 @@ impl OffsetCheckpoints {
     }
 
     /// Brings `cleaner-offset-checkpoint` up to date.
-    ///
-    /// # Errors
-    /// [`LogError::Io`].
     pub fn write_compacted(&mut self, dir: &Path) -> Result<(), LogError> {
         self.compacted.write_with(|offsets| write_offsets(&dir.join(CLEANER_OFFSET_CHECKPOINT), offsets))
     }
 
     /// Brings `recovery-point-offset-checkpoint` up to date.
-    ///
-    /// # Errors
-    /// [`LogError::Io`].
     pub fn write_recovery_points(&mut self, dir: &Path) -> Result<(), LogError> {
         self.recovery_points.write_with(|offsets| write_offsets(&dir.join(RECOVERY_POINT_CHECKPOINT), offsets))
     }
 
     /// Brings `replication-offset-checkpoint` up to date.
-    ///
-    /// # Errors
-    /// [`LogError::Io`].
     pub fn write_high_watermarks(&mut self, dir: &Path) -> Result<(), LogError> {
         self.high_watermarks.write_with(|offsets| write_offsets(&dir.join(REPLICATION_OFFSET_CHECKPOINT), offsets))
     }
 
     /// Brings `log-start-offset-checkpoint` up to date.
-    ///
-    /// # Errors
-    /// [`LogError::Io`].
     pub fn write_log_starts(&mut self, dir: &Path) -> Result<(), LogError> {
         self.log_starts.write_with(|offsets| write_offsets(&dir.join(LOG_START_OFFSET_CHECKPOINT), offsets))
     }
 
     /// Brings the file of what was written, but not synced, up to date.
-    ///
-    /// # Errors
-    /// [`LogError::Io`].
     pub fn write_written(&mut self, dir: &Path) -> Result<(), LogError> {
         self.written.write_with(|offsets| write_written(dir, offsets))
     }

@@ -97,7 +97,7 @@ pub struct Unopened {
 
 /// Where a partition's log stands when the partition is made.
 #[derive(Clone, Copy, Debug)]
-pub enum Standing {
+pub enum LogPresence {
     /// Nowhere.
     New,
     /// On the disk, to be opened when it is wanted.
@@ -230,15 +230,15 @@ impl Partition {
     pub fn new(
         name: TopicPartition,
         topic_id: Uuid,
-        standing: Standing,
+        presence: LogPresence,
         state: PartitionState,
         config: Arc<PartitionConfig>,
         home: Arc<Home>,
         background: Arc<Background>,
     ) -> Partition {
-        let unopened = match standing {
-            Standing::New => None,
-            Standing::OnDisk(unopened) => Some(Box::new(unopened)),
+        let unopened = match presence {
+            LogPresence::New => None,
+            LogPresence::OnDisk(unopened) => Some(Box::new(unopened)),
         };
         let log = PartitionLog::new(Arc::clone(&home.log_dir), name.clone(), Arc::clone(&config.log), Offset::ZERO);
         let condition = if unopened.is_some() { Condition::Unopened } else { Condition::Serves };

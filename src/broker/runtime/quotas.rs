@@ -1,5 +1,11 @@
 //! What users, clients and addresses have used of the quotas that the metadata has. Where it has none, a request costs one look
 //! at a number.
+//!
+//! The whole way: `runtime/quotas` keeps what clients used, by the rules of `state/quotas`, and one number that says
+//! whether the cluster has a quota at all. `api/produce` and `api/fetch` count bytes, `api/gate/throttling` the time of
+//! every request; it writes the longest pause into the answer, and `net/connection` reads nothing more before it is
+//! over. Changes of topics are counted where they are decided, by the active controller; new connections in
+//! `net/listener`.
 
 mod addresses;
 

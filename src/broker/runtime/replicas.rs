@@ -21,7 +21,7 @@ use super::log_dirs::{LogDir, LogDirs};
 use super::moves::Futures;
 use super::offset_checkpoints::CheckpointedOffsets;
 use super::page_cache::PageCacheBound;
-use super::partition::{Background, Home, Partition, PartitionConfig, Standing, Unopened};
+use super::partition::{Background, Home, LogPresence, Partition, PartitionConfig, Unopened};
 use super::pending_maintenance::PendingMaintenance;
 use super::replication::IsrProposals;
 use logbus_log::LogError;
@@ -58,7 +58,7 @@ pub struct Replicas {
     unopened: Mutex<Vec<Arc<Partition>>>,
     has_unopened: AtomicBool,
     has_started: AtomicBool,
-    graves: Mutex<Vec<(TimestampMs, PathBuf)>>,
+    deleted_dirs: Mutex<Vec<(TimestampMs, PathBuf)>>,
     /// Those who take down partitions that went while their logs were opened; until then the directories are theirs.
     leaving: Mutex<HashMap<TopicPartition, JoinHandle<()>>>,
 }
@@ -106,7 +106,7 @@ impl Replicas {
                 proposals: Arc::clone(&proposals),
             });
             let left_over = dirs.iter().flat_map(LogDir::leftovers);
-            let graves = left_over.map(|path| (TimestampMs::NONE, path.clone())).collect();
+            let deleted_dirs = left_over.map(|path| (TimestampMs::NONE, path.clone())).collect();
             Replicas {
                 myself: Weak::clone(myself),
                 me,
@@ -122,7 +122,7 @@ impl Replicas {
                 unopened: Mutex::new(Vec::new()),
                 has_unopened: AtomicBool::new(false),
                 has_started: AtomicBool::new(false),
-                graves: Mutex::new(graves),
+                deleted_dirs: Mutex::new(deleted_dirs),
                 leaving: Mutex::default(),
             }
         })
@@ -212,15 +212,15 @@ impl Replicas {
         };
         let (spec, high_watermark) = dir.checkpointed(&name);
         let is_on_disk = dir.claim(&name);
-        let standing = if is_on_disk {
-            Standing::OnDisk(Unopened { spec, high_watermark })
+        let presence = if is_on_disk {
+            LogPresence::OnDisk(Unopened { spec, high_watermark })
         } else {
             // What the checkpoints may say is of an earlier topic of that name.
-            Standing::New
+            LogPresence::New
         };
         let state = PartitionState::new(self.me, assignment, Offset::ZERO);
         let (home, background) = (Arc::clone(&self.homes[dir.path()]), Arc::clone(&self.background));
-        let partition = Partition::new(name, topic_id, standing, state, config, home, background);
+        let partition = Partition::new(name, topic_id, presence, state, config, home, background);
         let partition = Arc::new(partition);
         if lost_end > Offset::ZERO {
             partition.begin_behind(lost_end)?;
@@ -375,7 +375,7 @@ impl Replicas {
             self.drop_copy(&future);
         }
         if deleted && is_its_own {
-            self.bury(gone);
+            self.mark_deleted(gone);
         }
         if let Some(dir) = self.dirs.at(&gone.log_dir()) {
             dir.count(-1);
@@ -387,16 +387,16 @@ impl Replicas {
     }
 
     /// Renames a deleted partition's directory, so that its name is free at once; the files go later.
-    fn bury(&self, gone: &Partition) {
+    fn mark_deleted(&self, gone: &Partition) {
         self.bury_dir(gone, &gone.log_dir().join(gone.name().to_string()));
     }
 
     fn bury_dir(&self, gone: &Partition, path: &Path) {
-        let grave = path.with_file_name(files::delete_dir_name(gone.name()));
-        match std::fs::rename(path, &grave) {
+        let deleted_dir = path.with_file_name(files::delete_dir_name(gone.name()));
+        match std::fs::rename(path, &deleted_dir) {
             Ok(()) => {
-                info!(partition = %gone.name(), dir = %grave.display(), "log marked for deletion");
-                self.dig_later(gone, grave);
+                info!(partition = %gone.name(), dir = %deleted_dir.display(), "log marked for deletion");
+                self.remove_later(gone, deleted_dir);
             }
             Err(e) if e.kind() == std::io::ErrorKind::NotFound => {}
             Err(e) => error!(partition = %gone.name(), error = %e, "cannot mark the log for deletion"),
@@ -404,17 +404,17 @@ impl Replicas {
     }
 
     /// Has a renamed directory removed after `file.delete.delay.ms`.
-    fn dig_later(&self, gone: &Partition, grave: PathBuf) {
+    fn remove_later(&self, gone: &Partition, deleted_dir: PathBuf) {
         let delay = gone.config().log.file_delete_delay_ms;
-        self.graves.lock().push((TimestampMs::now() + delay, grave));
+        self.deleted_dirs.lock().push((TimestampMs::now() + delay, deleted_dir));
     }
 
     /// Removes the directories of deleted partitions whose delay (`file.delete.delay.ms`) is over.
-    pub fn dig(&self, now: TimestampMs) {
+    pub fn remove_deleted_dirs(&self, now: TimestampMs) {
         let due: Vec<PathBuf> = {
-            let mut graves = self.graves.lock();
-            let (due, later) = std::mem::take(&mut *graves).into_iter().partition(|(at, _)| *at <= now);
-            *graves = later;
+            let mut deleted_dirs = self.deleted_dirs.lock();
+            let (due, later) = std::mem::take(&mut *deleted_dirs).into_iter().partition(|(at, _)| *at <= now);
+            *deleted_dirs = later;
             due.into_iter().map(|(_, path): (TimestampMs, PathBuf)| path).collect()
         };
         for path in due {

@@ -10,7 +10,7 @@ use crate::table::Table;
 use logbus_client::Cluster;
 use logbus_ops::brokers::{self, BrokerSummary};
 use logbus_ops::isr::{self, OutOfSync};
-use logbus_ops::log_dirs::{self, LogDir};
+use logbus_ops::log_dirs::{self, LogDirDescription};
 
 /// Show one broker: where it is, what it holds, what is wrong with it
 #[derive(Debug, clap::Args)]
@@ -28,7 +28,7 @@ pub struct Args {
 struct Described {
     #[serde(flatten)]
     broker: BrokerSummary,
-    log_dirs: Vec<LogDir>,
+    log_dirs: Vec<LogDirDescription>,
     out_of_sync_replicas: Vec<OutOfSync>,
 }
 

@@ -9,7 +9,7 @@ use crate::output::Listing;
 use crate::table::Table;
 use logbus_client::Topics;
 use logbus_model::ErrorCode;
-use logbus_ops::log_dirs::{self, LogDir};
+use logbus_ops::log_dirs::{self, LogDirDescription};
 
 /// Show log directories: their disks, their replicas, and which are offline
 #[derive(Debug, clap::Args)]
@@ -27,7 +27,7 @@ pub struct Args {
 struct Row {
     broker: i32,
     #[serde(flatten)]
-    dir: LogDir,
+    dir: LogDirDescription,
 }
 
 impl Args {
@@ -68,7 +68,7 @@ impl Args {
 }
 
 /// Whether the directory serves, and what is on its way to it.
-fn state(dir: &LogDir) -> String {
+fn state(dir: &LogDirDescription) -> String {
     if dir.error != ErrorCode::None {
         return dir.error.message().to_owned();
     }

@@ -5,7 +5,7 @@ use std::path::Path;
 
 use serde_json::{Value, json};
 
-use super::Trouble;
+use super::ShowError;
 use super::progress::InFile;
 use crate::human;
 use crate::output::{Format, Output};
@@ -30,14 +30,14 @@ const COLUMNS: [&str; 10] =
     ["PARTITION", "OFFSET", "TIMESTAMP", "PRODUCER", "EPOCH", "SEQUENCE", "CONTROL", "HEADERS", "KEY", "VALUE"];
 
 /// The line of names that comes before the rows of all files.
-pub(super) fn header(output: &Output) -> Result<String, Trouble> {
+pub(super) fn header(output: &Output) -> Result<String, ShowError> {
     if output.format != Format::Csv {
         return Ok(String::new());
     }
     Ok(output.csv_rows(&Table::new(&COLUMNS), true)?)
 }
 
-fn put(output: &Output, value: &Value, out: &mut dyn Write) -> Result<(), Trouble> {
+fn put(output: &Output, value: &Value, out: &mut dyn Write) -> Result<(), ShowError> {
     match output.format {
         Format::Yaml => write!(out, "---\n{}", yaml::write(value))?,
         _ => writeln!(out, "{value}")?,
@@ -51,7 +51,7 @@ pub(super) fn log(
     wanted: &Wanted<'_>,
     progress: &mut InFile<'_>,
     out: &mut dyn Write,
-) -> Result<(), Trouble> {
+) -> Result<(), ShowError> {
     let Wanted { deep, decoder, filter, output } = *wanted;
     let partition = partition_of(path);
     let for_batches = matches!(output.format, Format::Json | Format::Yaml);
@@ -59,7 +59,7 @@ pub(super) fn log(
     let mut scratch = Vec::new();
     while let Some((position, bytes)) = entries.next_entry()? {
         progress.at(position);
-        let broken = |source| Trouble::Dump(DumpError::Batch { position, source });
+        let broken = |source| ShowError::Dump(DumpError::Batch { position, source });
         let batch = Batch::parse(bytes).map_err(broken)?;
         if !filter.may_hold(&batch) {
             continue;
@@ -85,7 +85,7 @@ pub(super) fn log(
                 put(output, &batch_json(&partition, &batch, position), out)?;
             }
             let control = if batch.is_control() { Some(control_record(&record).map_err(broken)?) } else { None };
-            let json = record_json(&partition, &batch, &record, control, decoder).map_err(Trouble::Said)?;
+            let json = record_json(&partition, &batch, &record, control, decoder).map_err(ShowError::Said)?;
             if for_batches {
                 return put(output, &json, out);
             }
@@ -135,12 +135,12 @@ fn cells(partition: &str, batch: &Batch<'_>, record: &RecordView<'_>, json: &Val
 }
 
 /// Writes the entries of an index or a producer snapshot; `false` if the file is neither.
-pub(super) fn entries(path: &Path, output: &Output, out: &mut dyn Write) -> Result<bool, Trouble> {
+pub(super) fn entries(path: &Path, output: &Output, out: &mut dyn Write) -> Result<bool, ShowError> {
     let partition = partition_of(path);
     let name = path.file_name().and_then(|name| name.to_str()).unwrap_or_default();
     let (stem, extension) = name.split_once('.').unwrap_or((name, ""));
     let base = || {
-        let wrong = |e| Trouble::Said(format!("the name does not begin with the segment's base offset ({e})"));
+        let wrong = |e| ShowError::Said(format!("the name does not begin with the segment's base offset ({e})"));
         stem.parse::<i64>().map_err(wrong)
     };
     let lines: Vec<Value> = match extension {

@@ -135,7 +135,7 @@ impl DumpLog {
         for path in &self.paths {
             match expand(path) {
                 Ok(found) => paths.extend(found),
-                Err(error) => code = tell(path, Trouble::Io(error), &mut io::stderr()),
+                Err(error) => code = tell(path, ShowError::Io(error), &mut io::stderr()),
             }
         }
         let progress = Progress::over(paths.iter().map(|path| all_bytes(path)).sum());
@@ -194,9 +194,9 @@ impl DumpLog {
             };
             return match done {
                 Ok(()) => Ok(code),
-                Err(Trouble::Io(error)) if error.kind() == io::ErrorKind::BrokenPipe => Ok(code),
-                Err(Trouble::Cli(error)) => Err(error),
-                Err(Trouble::Said(text)) if self.rebuild_indexes => Err(CliError::failed(text)
+                Err(ShowError::Io(error)) if error.kind() == io::ErrorKind::BrokenPipe => Ok(code),
+                Err(ShowError::Cli(error)) => Err(error),
+                Err(ShowError::Said(text)) if self.rebuild_indexes => Err(CliError::failed(text)
                     .with_hint("stop the broker first: while it runs, it keeps its indexes itself")),
                 Err(trouble) => Err(CliError::failed(trouble.to_string())),
             };
@@ -208,8 +208,8 @@ impl DumpLog {
             };
             match done {
                 Ok(()) => {}
-                Err(Trouble::Cli(error)) => return Err(error),
-                Err(Trouble::Io(error)) if error.kind() == io::ErrorKind::BrokenPipe => return Ok(code),
+                Err(ShowError::Cli(error)) => return Err(error),
+                Err(ShowError::Io(error)) if error.kind() == io::ErrorKind::BrokenPipe => return Ok(code),
                 Err(trouble) => {
                     let _ = out.flush();
                     code = tell(paths.first().map_or(Path::new(""), PathBuf::as_path), trouble, err);
@@ -283,7 +283,7 @@ impl DumpLog {
         code: &mut Exit,
         out: &mut dyn Write,
         err: &mut dyn Write,
-    ) -> Result<(), Trouble> {
+    ) -> Result<(), ShowError> {
         self.output.check_stream()?;
         if !self.output.is_table() {
             out.write_all(lines::header(&self.output)?.as_bytes())?;
@@ -302,18 +302,18 @@ impl DumpLog {
                 let told = match piece {
                     Piece::Answer(bytes) => out.write_all(&bytes),
                     Piece::Talk(bytes) => out.flush().and_then(|()| err.write_all(&bytes)),
-                    Piece::Trouble(Trouble::Cli(error)) => {
-                        broken = Err(Trouble::Cli(error));
+                    Piece::ShowError(ShowError::Cli(error)) => {
+                        broken = Err(ShowError::Cli(error));
                         return false;
                     }
-                    Piece::Trouble(trouble) => {
+                    Piece::ShowError(trouble) => {
                         let flushed = out.flush();
                         *code = tell(path, trouble, err);
                         flushed
                     }
                 };
                 if let Err(error) = told {
-                    broken = Err(Trouble::Io(error));
+                    broken = Err(ShowError::Io(error));
                     return false;
                 }
                 true
@@ -366,7 +366,7 @@ impl DumpLog {
         progress: &mut InFile<'_>,
         out: &mut dyn Write,
         err: &mut dyn Write,
-    ) -> Result<(), Trouble> {
+    ) -> Result<(), ShowError> {
         let decode = self.decode(path);
         let extension = path.extension().and_then(|extension| extension.to_str());
         if !self.output.is_table() {
@@ -388,14 +388,14 @@ impl DumpLog {
         word(contents && decode == Decode::Metadata, "cluster-metadata-decoder");
         word(self.verify_index_only, "verify-index-only");
         word(self.index_sanity_check, "index-sanity-check");
-        let options = jopt::parse(OPTIONS, &words).map_err(|error| Trouble::Said(error.to_string()))?;
+        let options = jopt::parse(OPTIONS, &words).map_err(|error| ShowError::Said(error.to_string()))?;
         let file = path.to_string_lossy();
         let mut streams = Streams { out, err };
         let mut heard = |position| progress.at(position);
         dump_files(std::iter::once(&*file), &options, filter, &mut heard, &mut streams).map_err(|stop| match stop {
-            Stop::Io(error) => Trouble::Io(error),
-            Stop::Usage(text) | Stop::Failure(text) => Trouble::Said(plain_words(&text)),
-            Stop::Exit(_) => Trouble::Said("the dump ended early".to_owned()),
+            Stop::Io(error) => ShowError::Io(error),
+            Stop::Usage(text) | Stop::Failure(text) => ShowError::Said(plain_words(&text)),
+            Stop::Exit(_) => ShowError::Said("the dump ended early".to_owned()),
         })
     }
 
@@ -407,10 +407,10 @@ impl DumpLog {
         filter: &Filter,
         progress: &mut InFile<'_>,
         out: &mut dyn Write,
-    ) -> Result<(), Trouble> {
+    ) -> Result<(), ShowError> {
         if self.verify_index_only || self.index_sanity_check {
             let error = CliError::usage("the checks of indexes answer in the words of Kafka's tool, without -o");
-            return Err(Trouble::Cli(error.with_hint("--rebuild-indexes --dry-run checks them, in every form")));
+            return Err(ShowError::Cli(error.with_hint("--rebuild-indexes --dry-run checks them, in every form")));
         }
         if matches!(extension, Some("log" | "checkpoint")) {
             let decoder = match decode {
@@ -426,13 +426,13 @@ impl DumpLog {
             return lines::log(path, &wanted, progress, out);
         }
         if !matches!(self.output.format, super::output::Format::Json | super::output::Format::Yaml) {
-            return Err(Trouble::Said(
+            return Err(ShowError::Said(
                 "csv and names are of records: indexes and snapshots take json or yaml".to_owned(),
             ));
         }
         match lines::entries(path, &self.output, out)? {
             true => Ok(()),
-            false => Err(Trouble::Said("this is no log, index or snapshot".to_owned())),
+            false => Err(ShowError::Said("this is no log, index or snapshot".to_owned())),
         }
     }
 }
@@ -445,10 +445,10 @@ fn push_file(all: &mut Vec<Work>, file: PathBuf) {
 }
 
 /// The partitions' directories that a path stands for.
-fn directories_of(path: &Path) -> Result<Vec<PathBuf>, Trouble> {
+fn directories_of(path: &Path) -> Result<Vec<PathBuf>, ShowError> {
     let found = partitions(path)?;
     if found.is_empty() {
-        return Err(Trouble::Said("there is no segment in this directory".to_owned()));
+        return Err(ShowError::Said("there is no segment in this directory".to_owned()));
     }
     Ok(found)
 }
@@ -458,12 +458,12 @@ fn logs_of(directory: &Path) -> io::Result<Vec<PathBuf>> {
 }
 
 /// Tells in a line and a hint why a path could not be shown.
-fn tell(path: &Path, trouble: Trouble, err: &mut dyn Write) -> Exit {
+fn tell(path: &Path, trouble: ShowError, err: &mut dyn Write) -> Exit {
     let text = match trouble {
-        Trouble::Dump(error) => error.to_string(),
-        Trouble::Io(error) => format!("{}: {error}", path.display()),
-        Trouble::Said(text) => format!("{}: {text}", path.display()),
-        Trouble::Cli(error) => error.to_string(),
+        ShowError::Dump(error) => error.to_string(),
+        ShowError::Io(error) => format!("{}: {error}", path.display()),
+        ShowError::Said(text) => format!("{}: {text}", path.display()),
+        ShowError::Cli(error) => error.to_string(),
     };
     let hint = if path.exists() {
         "it reads the files of a partition, or its directory, as in logbus-data/clicks-0"
@@ -506,39 +506,39 @@ fn plain_words(text: &str) -> String {
 
 /// Why a path could not be shown.
 #[derive(Debug)]
-enum Trouble {
+enum ShowError {
     Dump(DumpError),
     Io(io::Error),
     Said(String),
     Cli(CliError),
 }
 
-impl std::fmt::Display for Trouble {
+impl std::fmt::Display for ShowError {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         match self {
-            Trouble::Dump(error) => error.fmt(f),
-            Trouble::Io(error) => error.fmt(f),
-            Trouble::Said(text) => f.write_str(text),
-            Trouble::Cli(error) => error.fmt(f),
+            ShowError::Dump(error) => error.fmt(f),
+            ShowError::Io(error) => error.fmt(f),
+            ShowError::Said(text) => f.write_str(text),
+            ShowError::Cli(error) => error.fmt(f),
         }
     }
 }
 
-impl From<CliError> for Trouble {
-    fn from(error: CliError) -> Trouble {
-        Trouble::Cli(error)
+impl From<CliError> for ShowError {
+    fn from(error: CliError) -> ShowError {
+        ShowError::Cli(error)
     }
 }
 
-impl From<io::Error> for Trouble {
-    fn from(error: io::Error) -> Trouble {
-        Trouble::Io(error)
+impl From<io::Error> for ShowError {
+    fn from(error: io::Error) -> ShowError {
+        ShowError::Io(error)
     }
 }
 
-impl From<DumpError> for Trouble {
-    fn from(error: DumpError) -> Trouble {
-        Trouble::Dump(error)
+impl From<DumpError> for ShowError {
+    fn from(error: DumpError) -> ShowError {
+        ShowError::Dump(error)
     }
 }
 

@@ -3,7 +3,7 @@
 use std::cell::RefCell;
 use std::io::{self, Write};
 
-use super::Trouble;
+use super::ShowError;
 use logbus_offline::dump::Put;
 
 /// Bytes after which a piece is handed on.
@@ -16,7 +16,7 @@ pub(super) enum Piece {
     /// For stderr.
     Talk(Vec<u8>),
     /// Why there is no more.
-    Trouble(Trouble),
+    ShowError(ShowError),
 }
 
 /// The two streams of one file.
@@ -46,11 +46,11 @@ impl<'p> Pieces<'p> {
     }
 
     /// Hands on what is left, and how it ended. Nothing is told of an end that the reader of the answer has made.
-    pub(super) fn end(self, result: Result<(), Trouble>) {
+    pub(super) fn end(self, result: Result<(), ShowError>) {
         if self.hand_on().is_ok()
             && let Err(trouble) = result
         {
-            (self.put.into_inner())(Piece::Trouble(trouble));
+            (self.put.into_inner())(Piece::ShowError(trouble));
         }
     }
 

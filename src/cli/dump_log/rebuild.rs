@@ -3,7 +3,7 @@
 use std::io::Write;
 use std::path::PathBuf;
 
-use super::Trouble;
+use super::ShowError;
 use super::lines::partition_of;
 use super::progress::Progress;
 use crate::human;
@@ -21,8 +21,8 @@ pub(super) fn run(
     progress: &Progress,
     out: &mut dyn Write,
     err: &mut dyn Write,
-) -> Result<(), Trouble> {
-    let _locks = lock(partitions).map_err(|error| Trouble::Said(error.to_string()))?;
+) -> Result<(), ShowError> {
+    let _locks = lock(partitions).map_err(|error| ShowError::Said(error.to_string()))?;
     let mut rows: Vec<Index> = Vec::new();
     let mut failed = Vec::new();
     in_order(
@@ -56,7 +56,7 @@ pub(super) fn run(
     }
     match failed.is_empty() {
         true => Ok(()),
-        false => Err(Trouble::Said(failed.join("; "))),
+        false => Err(ShowError::Said(failed.join("; "))),
     }
 }
 

@@ -5,7 +5,7 @@ use std::path::PathBuf;
 
 use serde::Serialize;
 
-use super::Trouble;
+use super::ShowError;
 use super::lines::partition_of;
 use super::progress::Progress;
 use crate::human;
@@ -28,7 +28,7 @@ pub(super) fn table(
     progress: &Progress,
     out: &mut dyn Write,
     err: &mut dyn Write,
-) -> Result<(), Trouble> {
+) -> Result<(), ShowError> {
     let mut logs = Vec::new();
     for directory in partitions {
         logs.extend(segments(directory)?);

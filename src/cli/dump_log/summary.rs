@@ -6,7 +6,7 @@ use std::path::PathBuf;
 use clap::ValueEnum;
 use serde::Serialize;
 
-use super::Trouble;
+use super::ShowError;
 use super::lines::partition_of;
 use super::progress::Progress;
 use super::segments::signed;
@@ -41,7 +41,7 @@ pub(super) fn print(
     output: &Output,
     progress: &Progress,
     out: &mut dyn Write,
-) -> Result<(), Trouble> {
+) -> Result<(), ShowError> {
     let mut read = Vec::new();
     let mut failed = None;
     in_order(
@@ -59,7 +59,7 @@ pub(super) fn print(
             let partition = logs.first().map(|log| partition_of(log)).unwrap_or_default();
             match activity {
                 Ok(activity) => read.push((partition, activity)),
-                Err(error) => failed = Some(Trouble::Said(format!("{partition}: {error}"))),
+                Err(error) => failed = Some(ShowError::Said(format!("{partition}: {error}"))),
             }
             failed.is_none()
         },

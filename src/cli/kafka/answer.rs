@@ -66,7 +66,7 @@ impl Mode {
 
 /// Something that went wrong on the way.
 #[derive(Clone, Debug, Serialize)]
-struct Trouble {
+struct ReportedError {
     /// Java's class for it; empty if there is none.
     exception: String,
     message: String,
@@ -81,7 +81,7 @@ struct Told {
     whole: Option<Value>,
     /// What was found or done.
     good: usize,
-    troubles: Vec<Trouble>,
+    troubles: Vec<ReportedError>,
     unreachable: bool,
     usage: bool,
     helped: bool,
@@ -265,7 +265,7 @@ pub fn did_with(action: &str, resource: &str, name: impl Display, more: Map<Stri
 pub fn refused(action: &str, resource: &str, name: impl Display, why: impl Display) {
     told(|told| {
         let (name, why) = (name.to_string(), why.to_string());
-        told.troubles.push(Trouble { exception: String::new(), message: format!("{name}: {why}") });
+        told.troubles.push(ReportedError { exception: String::new(), message: format!("{name}: {why}") });
         if told.mode.json {
             told.add(
                 ACTIONS,
@@ -290,7 +290,7 @@ pub fn missing(what: impl Display) {
 
 /// Something went wrong.
 pub(super) fn trouble(exception: &str, message: &str) {
-    told(|told| told.troubles.push(Trouble { exception: exception.to_owned(), message: message.to_owned() }));
+    told(|told| told.troubles.push(ReportedError { exception: exception.to_owned(), message: message.to_owned() }));
 }
 
 /// The cluster was not reached, or did not answer.

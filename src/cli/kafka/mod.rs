@@ -2,6 +2,7 @@
 //!
 //! A tool here parses, calls `ops`, and prints; it holds no logic that the native commands would need too.
 
+mod action_error;
 pub mod answer;
 pub mod cluster;
 pub mod console;

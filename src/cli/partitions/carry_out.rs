@@ -15,7 +15,7 @@ use crate::table::Table;
 use crate::{human, terminal};
 use logbus_client::{At, read_text};
 use logbus_ops::reassign::apply::{self, Order, Seen};
-use logbus_ops::reassign::standing::Standing;
+use logbus_ops::reassign::prior_throttles::PriorThrottles;
 use logbus_ops::reassign::throttle::Limits;
 use logbus_ops::reassign::{Plan, file, name};
 
@@ -85,7 +85,7 @@ pub fn sum(plan: &Plan) -> String {
 }
 
 /// The limits that stood before a move, as its way back has them; `None` for any other plan.
-pub fn standing(path: &Path) -> Result<Option<Standing>, CliError> {
+pub fn standing(path: &Path) -> Result<Option<PriorThrottles>, CliError> {
     read(path)?;
     let text = read_text(path).map_err(|e| CliError::file("read", path, &e))?;
     Ok(file::standing(&text))

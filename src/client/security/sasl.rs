@@ -1,4 +1,6 @@
 //! SASL over Kafka's own requests (KIP-43, KIP-152): which mechanism, then its messages.
+//!
+//! It and `oauth` name each other: that mechanism is chosen here, and may sign its tokens with the AWS login of here.
 
 mod aws;
 

@@ -1,4 +1,6 @@
 //! Algorithms of signatures (RFC 7518, 8037), by their names in a token's header.
+//!
+//! It names `keys` and `rules`, and they it: an algorithm fits some keys, and refuses in the words of the rules.
 
 use ring::{hmac, signature as ring_signature};
 

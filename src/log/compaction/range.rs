@@ -89,9 +89,6 @@ impl Log {
     }
 
     /// Begins a compaction of what [`Log::compactable`] has found.
-    ///
-    /// # Errors
-    /// [`LogError::Fenced`].
     pub fn compaction(&self, what: &Compactable) -> Result<Compaction, LogError> {
         self.check_fence()?;
         let closed = &self.segments[..self.segments.len() - 1];

@@ -1,4 +1,6 @@
 //! The long part of a compaction, which needs no lock: reading the log, and writing what stays of it.
+//!
+//! It and `replace` name each other: they are the two halves of one compaction, and agree on its files.
 
 use std::collections::HashMap;
 use std::fs::{self, File};

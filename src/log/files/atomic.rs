@@ -71,9 +71,6 @@ fn or_without(tmp: &Path, written: Result<(), LogError>) -> Result<(), LogError>
 }
 
 /// Syncs a directory: makes names created, renamed or removed in it durable.
-///
-/// # Errors
-/// [`LogError::Io`].
 pub fn sync_dir(dir: &Path) -> Result<(), LogError> {
     // A bare file name has the empty path as its parent.
     let dir = if dir.as_os_str().is_empty() { Path::new(".") } else { dir };

@@ -82,9 +82,6 @@ pub fn read_offsets(path: &Path) -> Result<BTreeMap<TopicPartition, Offset>, Log
 }
 
 /// Replaces an offset checkpoint.
-///
-/// # Errors
-/// [`LogError::Io`].
 pub fn write_offsets(path: &Path, offsets: &BTreeMap<TopicPartition, Offset>) -> Result<(), LogError> {
     let text = render_offsets(offsets.iter().map(|(partition, offset)| (partition, *offset)));
     write_atomically(path, text.as_bytes())
@@ -121,9 +118,6 @@ pub fn read_leader_epochs(path: &Path) -> Result<Vec<(LeaderEpoch, Offset)>, Log
 /// Replaces a `leader-epoch-checkpoint`, without a sync: the batches say the same, and whoever makes them durable makes it
 /// durable with them. On a full disk it is written over, so that a term can begin there: a start that finds a damaged one reads
 /// the batches.
-///
-/// # Errors
-/// [`LogError::Io`].
 pub fn write_leader_epochs(path: &Path, epochs: &[(LeaderEpoch, Offset)]) -> Result<(), LogError> {
     let text = render_leader_epochs(epochs);
     match replace_unsynced(path, text.as_bytes()) {

@@ -10,9 +10,6 @@ use crate::error::{IoContext, LogError};
 pub const CLEAN_SHUTDOWN_FILE: &str = ".kafka_cleanshutdown";
 
 /// Writes the mark, with the broker's epoch.
-///
-/// # Errors
-/// [`LogError::Io`].
 pub fn write_clean_shutdown(log_dir: &Path, broker_epoch: i64) -> Result<(), LogError> {
     let content = format!("{{\"version\":0,\"brokerEpoch\":{broker_epoch}}}");
     write_atomically(&log_dir.join(CLEAN_SHUTDOWN_FILE), content.as_bytes())
@@ -20,9 +17,6 @@ pub fn write_clean_shutdown(log_dir: &Path, broker_epoch: i64) -> Result<(), Log
 
 /// Removes the mark and says whether it was there, with the broker epoch in it, -1 if that is not readable
 /// (older brokers left the file empty). Call before the first log is opened.
-///
-/// # Errors
-/// [`LogError::Io`].
 pub fn take_clean_shutdown(log_dir: &Path) -> Result<Option<i64>, LogError> {
     let path = log_dir.join(CLEAN_SHUTDOWN_FILE);
     let content = match fs::read(&path) {

@@ -42,9 +42,6 @@ impl MetaProperties {
     }
 
     /// Replaces the file of a log directory.
-    ///
-    /// # Errors
-    /// [`LogError::Io`].
     pub fn write(&self, log_dir: &Path) -> Result<(), LogError> {
         write_atomically(&log_dir.join(META_PROPERTIES_FILE), self.render().as_bytes())
     }

@@ -33,9 +33,6 @@ pub fn read_partition_metadata(dir: &Path) -> Result<Option<Uuid>, LogError> {
 }
 
 /// Writes the topic id of the log in `dir`.
-///
-/// # Errors
-/// [`LogError::Io`].
 pub fn write_partition_metadata(dir: &Path, topic_id: Uuid) -> Result<(), LogError> {
     write_atomically(&dir.join(PARTITION_METADATA_FILE), format!("version: 0\ntopic_id: {topic_id}").as_bytes())
 }
@@ -51,9 +48,6 @@ pub struct TopicIds {
 
 impl TopicIds {
     /// Writes the topic id of the log in `dir`, which has none yet.
-    ///
-    /// # Errors
-    /// [`LogError::Io`].
     pub fn give(&self, dir: &Path, topic_id: Uuid) -> Result<(), LogError> {
         let path = dir.join(PARTITION_METADATA_FILE);
         let known = self.files.lock().iter().find(|(id, _)| *id == topic_id).map(|(_, file)| file.clone());

@@ -24,9 +24,6 @@ pub struct Space {
 
 impl Space {
     /// Asks the system.
-    ///
-    /// # Errors
-    /// [`LogError::Io`].
     pub fn of(dir: &Path) -> Result<Space, LogError> {
         let stat = statvfs(dir).at("stat the file system of", dir)?;
         let bytes = |blocks: u64| blocks.saturating_mul(stat.f_frsize);
@@ -41,9 +38,6 @@ impl Space {
 }
 
 /// Makes the reserve, if it is not there. Does without where the file system cannot give room to a file in advance.
-///
-/// # Errors
-/// [`LogError::Io`].
 pub fn keep_reserve(dir: &Path, space: Space) -> Result<(), LogError> {
     let path = dir.join(RESERVE_FILE);
     if space.free < 2 * space.reserve || fs::metadata(&path).is_ok_and(|file| file.len() > 0) {

@@ -35,9 +35,6 @@ pub fn read_written(dir: &Path) -> BTreeMap<TopicPartition, Offset> {
 }
 
 /// Replaces the file, without a sync: it is of use only while the system runs on.
-///
-/// # Errors
-/// [`LogError::Io`].
 pub fn write_written(dir: &Path, offsets: &BTreeMap<TopicPartition, Offset>) -> Result<(), LogError> {
     let Some(run) = run_of(dir) else { return Ok(()) };
     let body = render_offsets(offsets.iter().map(|(partition, offset)| (partition, *offset)));

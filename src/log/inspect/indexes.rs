@@ -23,9 +23,6 @@ pub struct IndexReader<E> {
 
 impl IndexReader<OffsetEntry> {
     /// Opens an `.index` file.
-    ///
-    /// # Errors
-    /// [`LogError::Io`].
     pub fn offsets(path: &Path) -> Result<Self, LogError> {
         Self::open(path)
     }
@@ -33,9 +30,6 @@ impl IndexReader<OffsetEntry> {
 
 impl IndexReader<TimeEntry> {
     /// Opens a `.timeindex` file.
-    ///
-    /// # Errors
-    /// [`LogError::Io`].
     pub fn times(path: &Path) -> Result<Self, LogError> {
         Self::open(path)
     }

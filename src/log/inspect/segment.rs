@@ -86,9 +86,6 @@ impl LoadedBatch {
 
 impl SegmentReader {
     /// Opens a file.
-    ///
-    /// # Errors
-    /// [`LogError::Io`].
     pub fn open(path: &Path) -> Result<SegmentReader, LogError> {
         let file = File::open(path).at("open", path)?;
         let size = file.metadata().at("stat", path)?.len();
@@ -106,9 +103,6 @@ impl SegmentReader {
     }
 
     /// The next batch, its checksum computed.
-    ///
-    /// # Errors
-    /// [`LogError::Io`].
     pub fn next_batch(&mut self) -> Result<SegmentStep, LogError> {
         let state = std::mem::take(&mut self.state);
         let mut scanner = Scanner::resume(

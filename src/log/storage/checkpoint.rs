@@ -91,9 +91,6 @@ pub enum CommitCheckpoint {
 
 impl CheckpointWriter {
     /// Begins the checkpoint that will stand at `path`. `last_timestamp` is that of the last record of the log in it.
-    ///
-    /// # Errors
-    /// [`LogError::Io`].
     pub fn create(
         path: &Path,
         epoch: LeaderEpoch,
@@ -146,17 +143,11 @@ impl CheckpointWriter {
     }
 
     /// Adds a control record.
-    ///
-    /// # Errors
-    /// [`LogError::Io`].
     pub fn control(&mut self, kind: ControlRecordType, value: &[u8]) -> Result<(), LogError> {
         self.push(true, Some(&kind.key()), value)
     }
 
     /// Adds a record.
-    ///
-    /// # Errors
-    /// [`LogError::Io`].
     pub fn record(&mut self, value: &[u8]) -> Result<(), LogError> {
         self.push(false, None, value)
     }

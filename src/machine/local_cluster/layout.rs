@@ -113,9 +113,6 @@ pub fn nodes(dir: &Path) -> Result<Vec<Node>, LocalError> {
 }
 
 /// The nodes with those numbers; all of them when none is given.
-///
-/// # Errors
-/// [`LocalError::NoNode`].
 pub fn pick(dir: &Path, nodes: Vec<Node>, ids: &[i32]) -> Result<Vec<Node>, LocalError> {
     if let Some(&id) = ids.iter().find(|id| !nodes.iter().any(|node| node.id == **id)) {
         let known = nodes.iter().map(|node| node.id).collect();

@@ -68,9 +68,6 @@ impl Plan {
     }
 
     /// Whether its numbers make a cluster.
-    ///
-    /// # Errors
-    /// [`LocalError::Plan`].
     pub fn check(&self) -> Result<(), LocalError> {
         self.voters()?;
         self.base_port.map_or(Ok(()), |base| fixed_ports(base, self.nodes).map(drop))

@@ -52,9 +52,6 @@ pub struct Started {
 
 /// Starts a node's process from the given binary, in a process group of its own: Ctrl-C in the terminal does not reach
 /// it, and it outlives the command.
-///
-/// # Errors
-/// [`LocalError::File`].
 pub fn spawn(node: &Node, binary: &Path) -> Result<Started, LocalError> {
     let log_path = node.log();
     let log = OpenOptions::new().create(true).append(true).open(&log_path).at("open", &log_path)?;
@@ -127,9 +124,6 @@ pub fn process_of(node: &Node) -> Result<Option<Process>, LocalError> {
 }
 
 /// Sends a signal to a node's process; nothing happens if it has ended meanwhile.
-///
-/// # Errors
-/// [`LocalError::Signal`].
 pub fn send(node: &Node, process: &Process, signal: Signal) -> Result<(), LocalError> {
     let failed =
         |source: rustix::io::Errno| LocalError::Signal { id: node.id, pid: process.pid, source: source.into() };
@@ -149,9 +143,6 @@ pub fn send(node: &Node, process: &Process, signal: Signal) -> Result<(), LocalE
 }
 
 /// Waits until a node's process has ended.
-///
-/// # Errors
-/// [`LocalError::Late`].
 pub fn wait_for_end(node: &Node, process: &Process, until: Instant, given: Duration) -> Result<(), LocalError> {
     while stat_of(process.pid).is_some_and(|(_, start)| start == process.start) {
         if Instant::now() >= until {

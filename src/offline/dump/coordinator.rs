@@ -49,9 +49,6 @@ pub enum Unreadable {
 
 impl CoordinatorRecord {
     /// Reads a record. What consumers said and got in a classic group stays base64 unless `opened`.
-    ///
-    /// # Errors
-    /// [`Unreadable`].
     pub fn read(
         topic: CoordinatorTopic,
         key: &[u8],

@@ -59,9 +59,6 @@ pub struct OffsetIndexFile {
 
 impl OffsetIndexFile {
     /// Reads the index of the segment that begins at `base_offset`.
-    ///
-    /// # Errors
-    /// When the file cannot be read.
     pub fn open(path: &Path, base_offset: i64) -> Result<OffsetIndexFile, DumpError> {
         let (entries, odd_bytes) = entries(IndexReader::offsets(path)?, |entry: OffsetEntry| IndexEntry {
             offset: offset_of(base_offset, entry.offset),
@@ -121,9 +118,6 @@ pub struct TimeIndexFile {
 
 impl TimeIndexFile {
     /// Reads the time index of the segment that begins at `base_offset`.
-    ///
-    /// # Errors
-    /// When the file cannot be read.
     pub fn open(path: &Path, base_offset: i64) -> Result<TimeIndexFile, DumpError> {
         let (entries, odd_bytes) = entries(IndexReader::times(path)?, |entry: TimeEntry| TimeIndexEntry {
             timestamp: entry.timestamp,

@@ -36,9 +36,6 @@ pub enum HistoryError {
 
 /// Reads a `.log` or `.checkpoint` file, or a directory of them: the metadata log's own, or the one it is in. A snapshot
 /// is where the history of a log begins whose first segments are gone.
-///
-/// # Errors
-/// [`HistoryError`].
 pub fn read(path: &Path) -> Result<History, HistoryError> {
     let mut history = History::default();
     let mut from = 0;

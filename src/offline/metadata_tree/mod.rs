@@ -55,9 +55,6 @@ pub struct MetadataBatch {
 
 impl MetadataBatch {
     /// Reads the records of a batch; `None` for a control batch. `broken` says where it stands.
-    ///
-    /// # Errors
-    /// [`TreeError`].
     pub fn read(
         header: BatchHeader,
         bytes: &[u8],
@@ -81,9 +78,6 @@ impl MetadataBatch {
 }
 
 /// Calls `visit` for every batch of records in a `.log` or `.checkpoint` file. A tail that is not whole is where it ends.
-///
-/// # Errors
-/// [`TreeError`].
 pub(crate) fn each_batch(path: &Path, mut visit: impl FnMut(&MetadataBatch)) -> Result<(), TreeError> {
     let mut entries = Entries::open(path)?;
     let mut scratch = Vec::new();
@@ -102,9 +96,6 @@ pub(crate) fn each_batch(path: &Path, mut visit: impl FnMut(&MetadataBatch)) -> 
 }
 
 /// Reads a `.log` or `.checkpoint` file: `/image`, and `/local` with the versions given.
-///
-/// # Errors
-/// [`TreeError`].
 pub fn load(path: &Path, version: &str, commit: &str) -> Result<Node, TreeError> {
     let mut image = Image::default();
     each_batch(path, |batch| {

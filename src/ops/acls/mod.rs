@@ -176,9 +176,6 @@ pub async fn list(cluster: &Cluster, side: Side, filter: &Filter) -> Result<Vec<
 }
 
 /// Adds lines, each with its own answer, in their order.
-///
-/// # Errors
-/// [`crate::OpsError`] when the cluster cannot be asked.
 pub async fn add(cluster: &Cluster, side: Side, acls: &[Acl]) -> Result<Vec<(Acl, Result<(), Refusal>)>> {
     let cluster = cluster::administrator(cluster, side).await?;
     let creation = |acl: &Acl| AclCreation {
@@ -198,9 +195,6 @@ pub async fn add(cluster: &Cluster, side: Side, acls: &[Acl]) -> Result<Vec<(Acl
 }
 
 /// Removes the lines that each filter takes; gives for each filter what it took, or why it took nothing.
-///
-/// # Errors
-/// [`crate::OpsError`] when the cluster cannot be asked.
 pub async fn remove(cluster: &Cluster, side: Side, filters: &[Filter]) -> Result<Vec<Result<Vec<Acl>, Refusal>>> {
     let cluster = cluster::administrator(cluster, side).await?;
     let filter = |f: &Filter| DeleteAclsFilter {

@@ -7,7 +7,7 @@ use tokio::task::JoinSet;
 
 use super::{DescribedGroup, share};
 use crate::Result;
-use crate::lag::Standing;
+use crate::lag::GroupPosition;
 use logbus_client::{At, ClientError, Cluster, Committed, CommittedOffset, FoundOffset, Isolation, OffsetAt, Topics};
 use logbus_model::ErrorCode;
 
@@ -29,7 +29,7 @@ pub struct PartitionLag {
     pub start: Option<i64>,
     /// End of the log.
     pub end: Option<i64>,
-    /// Records not read yet, as [`Standing::lag`] counts them.
+    /// Records not read yet, as [`GroupPosition::lag`] counts them.
     pub lag: Option<i64>,
     /// Index of the member that has the partition, in the group's list.
     pub member: Option<usize>,
@@ -40,8 +40,8 @@ pub struct PartitionLag {
 
 impl PartitionLag {
     /// The group's place in the log, where the partition tells its ends.
-    pub fn standing(&self) -> Option<Standing> {
-        Some(Standing { committed: self.committed, start: self.start?, end: self.end? })
+    pub fn standing(&self) -> Option<GroupPosition> {
+        Some(GroupPosition { committed: self.committed, start: self.start?, end: self.end? })
     }
 
     /// Whether the group has committed here, or a member has the partition.
@@ -63,9 +63,6 @@ impl PartitionLag {
 
 /// The positions of a group in all partitions that it has committed or that its members have, by topic and partition, as
 /// Kafka's tools list them. Who wants to know how far a group is asks [`whole_offsets`].
-///
-/// # Errors
-/// [`crate::OpsError`] when the coordinator cannot be asked.
 pub async fn offsets(cluster: &Cluster, group: &DescribedGroup) -> Result<Vec<PartitionLag>> {
     if group.is_share() {
         return share_rows(cluster, group).await;
@@ -78,9 +75,6 @@ pub async fn offsets(cluster: &Cluster, group: &DescribedGroup) -> Result<Vec<Pa
 
 /// The positions of a group in every partition of the topics that it reads. Of one that was never committed its
 /// coordinator knows nothing, and records wait there all the same.
-///
-/// # Errors
-/// [`crate::OpsError`] when the coordinator cannot be asked.
 pub async fn whole_offsets(cluster: &Cluster, group: &DescribedGroup) -> Result<Vec<PartitionLag>> {
     if group.is_share() {
         return share_rows(cluster, group).await;

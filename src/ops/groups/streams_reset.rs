@@ -66,9 +66,6 @@ pub async fn at_time(cluster: &Cluster, partitions: &[At], time: TimestampMs) ->
 }
 
 /// Where a group stands in partitions, if it does.
-///
-/// # Errors
-/// [`crate::OpsError`] when the coordinator cannot be asked.
 pub async fn positions(cluster: &Cluster, group: &str, partitions: &[At]) -> Result<BTreeMap<At, Option<i64>>> {
     let committed = match cluster.committed(group, Some(partitions)).await {
         Err(e) if e.code() == Some(ErrorCode::GroupIdNotFound) => BTreeMap::new(),

@@ -11,8 +11,8 @@ use crate::cluster::{self, Side};
 use crate::configs::ResourceType;
 use crate::evidence::Evidence;
 use crate::groups::{self, ListedGroup};
-use crate::lag::Standing;
-use crate::log_dirs::{self, LogDir};
+use crate::lag::GroupPosition;
+use crate::log_dirs::{self, LogDirDescription};
 use crate::quorum::{self, Quorum};
 use crate::reassign::requests::{Moving, moving};
 use crate::transactions;
@@ -68,7 +68,7 @@ pub struct Facts {
     /// The quorum of the metadata log.
     pub quorum: Option<Quorum>,
     /// Directories of brokers that told.
-    pub log_dirs: BTreeMap<i32, Vec<LogDir>>,
+    pub log_dirs: BTreeMap<i32, Vec<LogDirDescription>>,
     /// Lags of groups; `None` when no broker told its groups.
     pub lags: Option<Vec<GroupLag>>,
     /// Partitions whose readers of committed records wait for a transaction; `None` when no broker tells.
@@ -128,7 +128,8 @@ pub async fn gather(cluster: &Cluster, look: Look) -> Result<Facts> {
     let (request_ms, watched) = tokio::join!(probe(cluster, &live, left), async {
         if look.sample.is_zero() { Ok(None) } else { watch(cluster, &first, left).await.map(Some) }
     });
-    let log_dirs: BTreeMap<i32, Vec<LogDir>> = dirs.into_iter().filter_map(|(id, d)| Some((id, d.ok()?))).collect();
+    let log_dirs: BTreeMap<i32, Vec<LogDirDescription>> =
+        dirs.into_iter().filter_map(|(id, d)| Some((id, d.ok()?))).collect();
     let mut facts = Facts {
         evidence,
         live: live.clone(),
@@ -199,7 +200,7 @@ fn causes(facts: &Facts, metadata: &Metadata) -> Vec<Cause> {
     causes::find(&facts.evidence, &fenced, facts.quorum.as_ref(), placed, &readers)
 }
 
-fn size(dirs: &[LogDir]) -> i64 {
+fn size(dirs: &[LogDirDescription]) -> i64 {
     dirs.iter().flat_map(|dir| &dir.replicas).map(|r| r.size).sum()
 }
 
@@ -360,7 +361,7 @@ pub(super) async fn lags(cluster: &Cluster) -> Result<Vec<GroupLag>> {
         let mut by_topic: BTreeMap<String, (u64, bool)> = BTreeMap::new();
         for (at, offset) in offsets {
             if let (Some(Ok(start)), Some(Ok(end))) = (starts.get(&at), ends.get(&at)) {
-                let standing = Standing { committed: Some(offset), start: start.offset, end: end.offset };
+                let standing = GroupPosition { committed: Some(offset), start: start.offset, end: end.offset };
                 let (lag, is_past_end) = by_topic.entry(at.0).or_default();
                 *lag += standing.lag().unsigned_abs();
                 *is_past_end |= standing.is_past_end();

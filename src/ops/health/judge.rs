@@ -338,7 +338,7 @@ mod tests {
 
     use super::*;
     use crate::Refusal;
-    use crate::log_dirs::LogDir;
+    use crate::log_dirs::LogDirDescription;
     use crate::transactions::{Answer, Producer};
     use logbus_model::ErrorCode;
 
@@ -362,7 +362,7 @@ mod tests {
 
     #[test]
     fn what_a_cluster_does_not_tell_is_neither_good_nor_bad() {
-        let dir = |total_bytes, usable_bytes| LogDir {
+        let dir = |total_bytes, usable_bytes| LogDirDescription {
             path: "/data".into(),
             error: ErrorCode::None,
             total_bytes,

@@ -1,7 +1,7 @@
 //! Lag that means something: records, seconds, rates, the time to drain, and a verdict with its reason.
 
 mod held;
-mod standing;
+mod position;
 mod verdict;
 mod waiting;
 
@@ -12,7 +12,7 @@ use std::time::{Duration, Instant};
 use serde::Serialize;
 
 pub use held::held_back;
-pub use standing::Standing;
+pub use position::GroupPosition;
 pub use verdict::{Facts, Reader, Verdict, Watched, judge};
 
 use crate::groups::{self, DescribedGroup, ListedGroup, PartitionLag};

@@ -3,7 +3,7 @@
 
 use serde::Serialize;
 
-use super::Standing;
+use super::GroupPosition;
 
 /// How long a record may wait before anybody wonders: twice the default `auto.commit.interval.ms`.
 const TWO_COMMITS_MS: i64 = 10_000;
@@ -16,7 +16,7 @@ const TURN_S: f64 = 60.0;
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Facts {
     /// Where the group stands; `None` while the partition does not tell its ends, as one without leader.
-    pub standing: Option<Standing>,
+    pub standing: Option<GroupPosition>,
     /// Records not read yet where the broker counts them itself, as for share groups.
     pub counted: Option<i64>,
     /// Whether a member has the partition, or may get it.
@@ -265,8 +265,8 @@ pub fn judge(facts: &Facts, reader: &Reader) -> (Verdict, Option<f64>) {
 mod tests {
     use super::*;
 
-    fn left(lag: i64) -> Option<Standing> {
-        Some(Standing { committed: Some(1_000_000), start: 0, end: 1_000_000 + lag })
+    fn left(lag: i64) -> Option<GroupPosition> {
+        Some(GroupPosition { committed: Some(1_000_000), start: 0, end: 1_000_000 + lag })
     }
 
     /// A partition that a member has, watched for ten seconds.
@@ -313,7 +313,7 @@ mod tests {
         assert_eq!(of(facts(10, 510, 0.0, -500)), Verdict::Rewound { records: 500 });
         assert_eq!(of(facts(10, 10, 0.0, 0)), Verdict::Stalled);
         assert_eq!(of(Facts { is_read: false, ..facts(10, 10, 0.0, 0) }), Verdict::Stopped);
-        let never = |end| Some(Standing { committed: None, start: 5, end });
+        let never = |end| Some(GroupPosition { committed: None, start: 5, end });
         assert_eq!(of(Facts { standing: never(9), ..facts(0, 0, 0.0, 0) }), Verdict::NoCommits);
         assert_eq!(of(Facts { standing: never(5), ..facts(0, 0, 0.0, 0) }), Verdict::Ok);
     }
@@ -330,8 +330,9 @@ mod tests {
 
     #[test]
     fn an_offset_past_the_end_is_never_ok() {
-        let anew =
-            |end| of(Facts { standing: Some(Standing { committed: Some(5_000), start: 0, end }), ..Facts::default() });
+        let anew = |end| {
+            of(Facts { standing: Some(GroupPosition { committed: Some(5_000), start: 0, end }), ..Facts::default() })
+        };
         assert_eq!(anew(1_000).to_string(), "committed 5,000 lies past the end 1,000");
         assert_eq!(anew(0), Verdict::PastEnd { committed: 5_000, end: 0 });
     }

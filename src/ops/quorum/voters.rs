@@ -32,9 +32,6 @@ impl NewVoter {
 }
 
 /// Gives a controller a vote; the answer comes when the new set of voters is decided.
-///
-/// # Errors
-/// [`crate::OpsError`] when the cluster cannot be asked, or refuses.
 pub async fn add_voter(cluster: &Cluster, side: Side, voter: &NewVoter) -> Result<()> {
     let cluster = cluster::administrator(cluster, side).await?;
     let endpoints = voter.endpoints.iter();
@@ -54,9 +51,6 @@ pub async fn add_voter(cluster: &Cluster, side: Side, voter: &NewVoter) -> Resul
 }
 
 /// Takes the vote from a controller.
-///
-/// # Errors
-/// [`crate::OpsError`] when the cluster cannot be asked, or refuses.
 pub async fn remove_voter(cluster: &Cluster, side: Side, id: i32, directory_id: Uuid) -> Result<()> {
     let cluster = cluster::administrator(cluster, side).await?;
     let request = RemoveRaftVoterRequest { cluster_id: None, voter_id: id, voter_directory_id: directory_id };

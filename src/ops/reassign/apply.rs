@@ -4,8 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 use std::time::{Duration, Instant};
 
+use super::prior_throttles::PriorThrottles;
 use super::progress::{self, Progress};
-use super::standing::Standing;
 use super::throttle::{self, FOLLOWER_RATE, LEADER_RATE};
 use super::{Plan, file, gather, name, requests};
 use crate::{OpsError, Result};
@@ -137,7 +137,7 @@ pub struct Throttle {
     /// The replicas that move, by topic.
     lists: BTreeMap<String, (String, String)>,
     /// What is to stand again afterwards.
-    standing: Standing,
+    standing: PriorThrottles,
 }
 
 impl Throttle {
@@ -151,7 +151,7 @@ impl Throttle {
         // A broker that is down, and often the reason for the move, sends nothing and takes no settings.
         let live = cluster.metadata(Topics::None).await?.brokers;
         let brokers = throttle::brokers(&routes).into_iter().filter(|id| live.contains_key(id)).collect();
-        let standing = Standing::look(cluster, &brokers, lists.keys().collect()).await?;
+        let standing = PriorThrottles::look(cluster, &brokers, lists.keys().collect()).await?;
         lists.retain(|topic, _| !standing.limits_all_of(topic));
         Ok(Throttle { ceiling, brokers: standing.slowed_by(ceiling), lists, standing })
     }
@@ -273,7 +273,7 @@ async fn arrived(cluster: &Cluster, plan: &Plan) -> Result<()> {
 pub async fn cancel(
     cluster: &Cluster,
     only: Option<&BTreeSet<At>>,
-    standing: Option<&Standing>,
+    standing: Option<&PriorThrottles>,
 ) -> Result<(Vec<At>, throttle::Limits)> {
     let moving = requests::moving(cluster, only).await?;
     let wanted: BTreeMap<At, Option<Vec<i32>>> = moving.into_keys().map(|at| (at, None)).collect();
@@ -294,7 +294,7 @@ pub async fn cancel(
 ///
 /// # Errors
 /// [`OpsError`] when the cluster cannot be asked or says no.
-pub async fn settle(cluster: &Cluster, standing: Option<&Standing>) -> Result<throttle::Limits> {
+pub async fn settle(cluster: &Cluster, standing: Option<&PriorThrottles>) -> Result<throttle::Limits> {
     if !requests::moving(cluster, None).await?.is_empty() {
         return Ok(throttle::Limits::default());
     }

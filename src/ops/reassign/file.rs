@@ -7,8 +7,8 @@ use std::path::Path;
 
 use serde::Deserialize;
 
+use super::prior_throttles::PriorThrottles;
 use super::requests::LogDirs;
-use super::standing::Standing;
 use logbus_client::At;
 
 /// Stands for "wherever the broker likes".
@@ -46,7 +46,7 @@ struct Document {
 /// What a way back has beside the plan; Kafka's tool passes over it.
 #[derive(Deserialize)]
 struct Beside {
-    throttles: Option<Standing>,
+    throttles: Option<PriorThrottles>,
 }
 
 const fn first_version() -> i32 {
@@ -111,14 +111,11 @@ pub fn parse(text: &str) -> Result<Vec<Entry>, PlanFileError> {
 }
 
 /// The limits that stood before the move whose way back this is, if it was throttled.
-pub fn standing(text: &str) -> Option<Standing> {
+pub fn standing(text: &str) -> Option<PriorThrottles> {
     serde_json::from_str(text).ok().and_then(|beside: Beside| beside.throttles)
 }
 
 /// The rules that a plan must keep to be applied (`parseExecuteAssignmentArgs`).
-///
-/// # Errors
-/// [`PlanFileError`].
 pub fn check(entries: &[Entry]) -> Result<(), PlanFileError> {
     if entries.is_empty() {
         return Err(PlanFileError::Empty);
@@ -195,7 +192,7 @@ pub fn format(replicas: &BTreeMap<At, Vec<i32>>, log_dirs: &LogDirs) -> String {
 ///
 /// # Errors
 /// The file system's.
-pub fn save(path: &Path, replicas: &BTreeMap<At, Vec<i32>>, standing: Option<&Standing>) -> std::io::Result<()> {
+pub fn save(path: &Path, replicas: &BTreeMap<At, Vec<i32>>, standing: Option<&PriorThrottles>) -> std::io::Result<()> {
     let mut text = format(replicas, &LogDirs::new());
     if let Some(standing) = standing {
         text.truncate(text.len() - 1);
@@ -256,7 +253,7 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("undo.json");
         let replicas = replicas(&parse(PLAN).unwrap());
-        let standing = Standing { brokers: [(1, BTreeMap::new())].into(), topics: BTreeMap::new() };
+        let standing = PriorThrottles { brokers: [(1, BTreeMap::new())].into(), topics: BTreeMap::new() };
         save(&path, &replicas, Some(&standing)).unwrap();
         let text = std::fs::read_to_string(&path).unwrap();
         assert_eq!(parse(&text).unwrap().len(), 2);

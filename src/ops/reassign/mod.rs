@@ -2,7 +2,7 @@
 //!
 //! [`plan`], [`balance`] and [`leaders`] are pure: a [`Layout`] goes in, a [`Plan`] comes out. [`file`] reads and writes plans in the
 //! JSON of Kafka's own tool, so that either tool can take the other's. [`requests`] speaks to the cluster, [`throttle`]
-//! sets and clears the limits exactly where Kafka's tool sets them, [`standing`] remembers those that stood before,
+//! sets and clears the limits exactly where Kafka's tool sets them, [`prior_throttles`] remembers those that stood before,
 //! [`progress`] counts bytes, and [`apply`] is a move
 //! from beginning to end: undo file, throttle, request, wait, clear.
 
@@ -12,9 +12,9 @@ pub mod file;
 mod layout;
 pub mod leaders;
 pub mod plan;
+pub mod prior_throttles;
 pub mod progress;
 pub mod requests;
-pub mod standing;
 pub mod throttle;
 
 pub use layout::{Layout, Placed, gather};

@@ -240,9 +240,6 @@ impl<'a> Draft<'a> {
 }
 
 /// Gives every partition of the layout so many replicas.
-///
-/// # Errors
-/// [`PlanError::TooFewBrokers`].
 pub fn replication_factor(layout: &Layout, factor: usize) -> Result<Plan, PlanError> {
     let mut draft = Draft::new(layout, layout.brokers.keys().copied().collect());
     for at in draft.largest_first() {

@@ -31,9 +31,6 @@ pub struct Moving {
 }
 
 /// What is moving: everything, or some partitions.
-///
-/// # Errors
-/// [`crate::OpsError`] when the cluster cannot be asked or says no.
 pub async fn moving(cluster: &Cluster, only: Option<&BTreeSet<At>>) -> Result<BTreeMap<At, Moving>> {
     let topics = only.map(|only| {
         let topics = by_topic(only.iter());

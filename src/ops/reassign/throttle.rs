@@ -74,9 +74,6 @@ pub fn brokers(routes: &BTreeMap<At, Route>) -> BTreeSet<i32> {
 }
 
 /// Names the replicas of each topic that the rates hold for.
-///
-/// # Errors
-/// [`crate::OpsError`] when the cluster cannot be asked or says no.
 pub async fn limit_topics(cluster: &Cluster, lists: &BTreeMap<String, (String, String)>) -> Result<()> {
     for (topic, (leaders, followers)) in lists {
         configs::alter(cluster, &Resource::topic(topic), &replicas(leaders, followers), false).await?;
@@ -94,9 +91,6 @@ fn unset<const N: usize>(names: [&str; N]) -> [(String, Change); N] {
 }
 
 /// Sets the rates of brokers, in bytes a second.
-///
-/// # Errors
-/// [`crate::OpsError`] when the cluster cannot be asked or says no.
 pub async fn limit_brokers(cluster: &Cluster, brokers: &BTreeSet<i32>, names: &[&str], rate: u64) -> Result<()> {
     for id in brokers {
         let changes: Vec<_> = names.iter().map(|name| ((*name).to_owned(), Change::Set(rate.to_string()))).collect();
@@ -106,9 +100,6 @@ pub async fn limit_brokers(cluster: &Cluster, brokers: &BTreeSet<i32>, names: &[
 }
 
 /// Takes all rates off brokers.
-///
-/// # Errors
-/// [`crate::OpsError`] when the cluster cannot be asked or says no.
 pub async fn clear_brokers(cluster: &Cluster, brokers: &BTreeSet<i32>) -> Result<()> {
     for id in brokers {
         configs::alter(cluster, &Resource::broker(Some(*id)), &unset(ALL_RATES), false).await?;
@@ -117,9 +108,6 @@ pub async fn clear_brokers(cluster: &Cluster, brokers: &BTreeSet<i32>) -> Result
 }
 
 /// Takes the lists of replicas off topics.
-///
-/// # Errors
-/// [`crate::OpsError`] when the cluster cannot be asked or says no.
 pub async fn clear_topics(cluster: &Cluster, topics: &BTreeSet<String>) -> Result<()> {
     for topic in topics {
         configs::alter(cluster, &Resource::topic(topic), &unset(LISTS), false).await?;
@@ -186,9 +174,6 @@ pub async fn limits(cluster: &Cluster) -> Result<Limits> {
 }
 
 /// Looks up the limits that stand as far as brokers tell.
-///
-/// # Errors
-/// [`crate::OpsError`] when the cluster cannot be asked.
 pub async fn limits_told(cluster: &Cluster) -> Result<(Limits, Silent)> {
     let metadata = cluster.metadata(Topics::All).await?;
     let topics: Vec<Resource> = metadata.topics.keys().map(|name| Resource::topic(name)).collect();
@@ -226,9 +211,6 @@ pub async fn limits_told(cluster: &Cluster) -> Result<(Limits, Silent)> {
 
 /// Clears what moves have left, if nothing moves any more; what limits whole topics was set by hand and stays. The
 /// answer is what was cleared.
-///
-/// # Errors
-/// [`crate::OpsError`] when the cluster cannot be asked or says no.
 pub async fn clear_leftovers(cluster: &Cluster) -> Result<Limits> {
     let mut left = limits(cluster).await?;
     if left.moved_topics.is_empty() {

@@ -94,9 +94,6 @@ pub struct Measured {
 }
 
 /// Measures the topics of a cluster, over the last `window`.
-///
-/// # Errors
-/// [`crate::OpsError`] when the cluster cannot be asked.
 pub async fn measure(cluster: &Cluster, names: Option<&[String]>, window: Duration) -> Result<Measured> {
     let (mut described, mut untold) = (Vec::new(), Vec::new());
     for (name, topic) in topics::describe(cluster, names, PAGE).await? {
@@ -278,7 +275,7 @@ mod tests {
     #[test]
     fn a_broker_that_does_not_tell_has_no_empty_disk() {
         let silent = || Err(logbus_client::ClientError::refused("broker 2", ErrorCode::BrokerNotAvailable, None));
-        let dir = log_dirs::LogDir {
+        let dir = log_dirs::LogDirDescription {
             path: "/a".into(),
             error: ErrorCode::None,
             total_bytes: Some(100),

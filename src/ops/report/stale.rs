@@ -113,9 +113,6 @@ impl Reader {
 }
 
 /// Finds what nobody uses.
-///
-/// # Errors
-/// [`crate::OpsError`] when the cluster cannot be asked.
 pub async fn stale(cluster: &Cluster, older_than_ms: i64, now_ms: i64) -> Result<Report> {
     let topics = topics::list(cluster, false, true).await?;
     let (mut readers, untold) = readers(cluster).await?;

@@ -116,9 +116,6 @@ impl DescribedTopic {
 
 /// Describes topics by name, or all of them, each with its own answer. `page` is the number of partitions asked for at
 /// once (`response.partition.limit`, KIP-966).
-///
-/// # Errors
-/// [`crate::OpsError`] when the cluster cannot be asked.
 pub async fn describe(
     cluster: &Cluster,
     names: Option<&[String]>,
@@ -241,9 +238,6 @@ async fn by_metadata(cluster: &Cluster, names: &[String]) -> Result<Found> {
 }
 
 /// The partitions of these topics that have any of the problems.
-///
-/// # Errors
-/// [`crate::OpsError`] when the cluster cannot be asked.
 pub async fn problems(
     cluster: &Cluster,
     topics: &[DescribedTopic],

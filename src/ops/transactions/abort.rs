@@ -58,9 +58,6 @@ pub async fn abort(cluster: &Cluster, spec: &AbortSpec) -> Result<()> {
 
 /// Ends the open transaction of a transactional id, as a new producer with that id would when it begins; whoever still
 /// holds the id is fenced.
-///
-/// # Errors
-/// [`crate::OpsError`] when the coordinator cannot be asked, or refuses.
 pub async fn terminate(cluster: &Cluster, transactional_id: &str) -> Result<()> {
     let timeout = cluster.config().request_timeout.as_millis();
     let request = InitProducerIdRequest {

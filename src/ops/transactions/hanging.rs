@@ -48,9 +48,6 @@ pub async fn partitions_to_search(cluster: &Cluster, topics: &[String], broker: 
 
 /// Those of `partitions` in which a transaction is open for longer than `older_than_ms`, though the coordinator of its
 /// transactional id does not know the partition as part of it, or nobody knows the producer.
-///
-/// # Errors
-/// [`crate::OpsError`] when the cluster cannot be asked.
 pub async fn find_hanging(
     cluster: &Cluster,
     partitions: &[At],

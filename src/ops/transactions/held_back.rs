@@ -53,9 +53,6 @@ pub struct Answer {
 }
 
 /// Finds out what holds readers of committed records back in each of `partitions`.
-///
-/// # Errors
-/// [`crate::OpsError`] when the cluster cannot be asked.
 pub async fn held_back(cluster: &Cluster, partitions: &[At]) -> Result<Answer> {
     let latest = || partitions.iter().map(|at| (at.clone(), OffsetAt::Latest)).collect::<Vec<_>>();
     // In this order: what is appended between the two must not look held back.

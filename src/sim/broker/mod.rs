@@ -17,7 +17,7 @@ use super::rng::Rng;
 use super::time::{LAG_MAX_MS, Micros};
 use logbus_model::{BrokerId, Offset};
 use logbus_state::metadata::{MetadataImage, MetadataLoader};
-use logbus_state::partition::{IsrRules, Standing};
+use logbus_state::partition::{IsrRules, ReplicaEligibility};
 use logbus_state::replication::AlterQueue;
 pub use replica::Replica;
 pub use serve::read_late;
@@ -216,8 +216,8 @@ impl Broker {
         Asked { id: self.requests, until }
     }
 
-    fn standing(&self, id: BrokerId) -> Standing {
-        Standing { epoch: self.image.broker(id).map(|broker| broker.epoch), active: self.image.is_active(id) }
+    fn standing(&self, id: BrokerId) -> ReplicaEligibility {
+        ReplicaEligibility { epoch: self.image.broker(id).map(|broker| broker.epoch), active: self.image.is_active(id) }
     }
 
     /// Takes a message.

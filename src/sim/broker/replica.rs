@@ -9,7 +9,7 @@ use logbus_model::{BrokerId, ErrorCode, LeaderEpoch, Offset};
 use logbus_state::metadata::PartitionImage;
 use logbus_state::partition::{
     Acks, AlterOutcome, Altered, Assigned, Assignment, Fetched, FollowerFetch, IsrProposal, IsrRules, LogEnds,
-    PartitionState, Standing,
+    PartitionState, ReplicaEligibility,
 };
 use logbus_state::replication::FollowerState;
 
@@ -225,7 +225,7 @@ impl Replica {
     pub(super) fn follower_fetched(
         &mut self,
         fetch: &FollowerFetch,
-        standing: Standing,
+        standing: ReplicaEligibility,
         place: usize,
         rules: IsrRules,
         ctx: &mut Ctx<'_>,

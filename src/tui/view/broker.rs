@@ -11,7 +11,7 @@ use super::groups::selected;
 use super::header::{controls, section};
 use super::table::{Cell, Column, Table};
 use super::theme::Theme;
-use logbus_ops::log_dirs::LogDir;
+use logbus_ops::log_dirs::LogDirDescription;
 use logbus_watch::details::{Answer, Setting};
 use logbus_watch::format;
 use logbus_watch::rows::{BrokerRow, Health, brokers};
@@ -61,7 +61,7 @@ fn about(broker: &BrokerRow) -> String {
     format!("rack {rack}, leads {leaders} of its {replicas} replicas, {out_of_sync} out of sync{role}")
 }
 
-fn directory(dir: &LogDir, theme: &Theme) -> (String, Style) {
+fn directory(dir: &LogDirDescription, theme: &Theme) -> (String, Style) {
     if !dir.error.is_ok() {
         return (format!("{}: offline ({})", dir.path, dir.error.name()), theme.health(Health::Broken));
     }

@@ -11,7 +11,7 @@ use super::table::{Cell, Column, Table};
 use super::theme::Theme;
 use logbus_watch::format;
 use logbus_watch::rows::{BrokerRow, Row};
-use logbus_watch::samples::Standing;
+use logbus_watch::samples::BrokerStatus;
 
 const COLUMNS: &[Column] = &[
     Column::number("ID", 0),
@@ -32,9 +32,9 @@ pub(super) fn draw(model: &Model, theme: &Theme, area: Rect, buf: &mut Buffer) -
         let style = theme.health(r.health());
         let since = r.out.as_ref().map(|since| format!(" {}", format::since(since))).unwrap_or_default();
         let state = match (r.standing, r.failed_dirs) {
-            (Standing::Silent, _) => format!("no answer{since}"),
-            (Standing::Fenced, _) => format!("fenced{since}"),
-            (Standing::Serves, 1..) => format::plural(r.failed_dirs, "log dir offline", "log dirs offline"),
+            (BrokerStatus::Silent, _) => format!("no answer{since}"),
+            (BrokerStatus::Fenced, _) => format!("fenced{since}"),
+            (BrokerStatus::Serves, 1..) => format::plural(r.failed_dirs, "log dir offline", "log dirs offline"),
             _ if r.out_of_sync > 0 => format!("{} out of sync", r.out_of_sync),
             _ if !r.is_known => "not known".to_owned(),
             _ => "ok".to_owned(),

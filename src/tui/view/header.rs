@@ -15,7 +15,7 @@ use logbus_watch::format;
 use logbus_watch::partition::Trust;
 use logbus_watch::parts::Part as Source;
 use logbus_watch::rows::{Health, Sum, Totals};
-use logbus_watch::samples::Standing;
+use logbus_watch::samples::BrokerStatus;
 
 /// From this width on there is room for more than what matters.
 pub(super) const WIDE: u16 = 100;
@@ -160,7 +160,7 @@ fn missing(model: &Model) -> Vec<String> {
         return vec![format!("nobody answers {}", format::since(since)), shown];
     }
     let mut said: Vec<String> = s.leaderless.iter().map(no_controller).collect();
-    let silent = s.brokers.iter().filter(|b| b.standing == Standing::Silent);
+    let silent = s.brokers.iter().filter(|b| b.standing == BrokerStatus::Silent);
     let ids: BTreeSet<i32> = silent.clone().map(|b| b.id).collect();
     if let Some(since) = silent.filter_map(|b| b.out.as_ref()).map(|since| since.at).min() {
         let ms = u64::try_from(model.picture.now - since).unwrap_or(0).max(1_000);

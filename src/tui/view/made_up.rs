@@ -2,7 +2,7 @@
 
 use logbus_model::ErrorCode;
 use logbus_model::Uuid;
-use logbus_ops::log_dirs::LogDir;
+use logbus_ops::log_dirs::LogDirDescription;
 use logbus_ops::quorum::{Quorum, QuorumNode, Replica};
 use logbus_ops::reassign::progress::{PartitionProgress, Progress};
 use logbus_ops::transactions::Described;
@@ -20,7 +20,7 @@ pub(super) fn opened(watched: &Model) -> Vec<(&'static str, Model)> {
         value: (!value.is_empty()).then(|| value.to_owned()),
         place,
     };
-    let dir = |path: &str, free: i64, error| LogDir {
+    let dir = |path: &str, free: i64, error| LogDirDescription {
         path: path.to_owned(),
         error,
         total_bytes: Some(200_000_000_000),

@@ -96,7 +96,7 @@ fn groups(t: i64) -> Vec<GroupSample> {
     ]
 }
 
-fn brokers(away: &[(i32, Standing)]) -> Brokers {
+fn brokers(away: &[(i32, BrokerStatus)]) -> Brokers {
     let node = |id: i32| Node {
         id,
         endpoint: format!("kafka-{id}.example:9092"),
@@ -120,7 +120,7 @@ fn looked(t: i64, part: Part, look: Look) -> Event {
 /// The cluster at second `t`: broker 3 goes away in the last minute, one group falls behind, one drains a backlog.
 fn at(t: i64) -> Vec<Event> {
     let (now, out) = (START + t * 1000, t > LAST - 60);
-    let fenced: &[(i32, Standing)] = if out { &[(3, Standing::Fenced)] } else { &[] };
+    let fenced: &[(i32, BrokerStatus)] = if out { &[(3, BrokerStatus::Fenced)] } else { &[] };
     let disk = |id: i32| {
         let logs = 48_000_000_000 + t as u64 * 18_200_000;
         (id, Disk { logs, total: Some(200_000_000_000), free: Some(78_000_000_000), full: None, failed_dirs: 0 })
@@ -167,7 +167,7 @@ fn watched() -> Model {
 fn dark() -> Model {
     let mut model = (0..200).flat_map(at).fold(Model::default(), update);
     for t in 200..230 {
-        let away = [(1, Standing::Silent), (2, Standing::Silent)];
+        let away = [(1, BrokerStatus::Silent), (2, BrokerStatus::Silent)];
         let leaderless = Some("no active controller".to_owned());
         let brokers = Brokers { controller: None, leaderless, ..brokers(&away) };
         model = update(model, looked(t, Part::Brokers, Look::Brokers(brokers)));

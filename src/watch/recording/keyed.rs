@@ -1,4 +1,6 @@
 //! Lists that stand in JSON as objects, each thing under its name: a merge patch then names what changed alone.
+//!
+//! It and `samples` name each other: those are written this way, and what names each of them stands here.
 
 use std::collections::BTreeMap;
 

@@ -8,7 +8,7 @@ use super::*;
 use crate::Picture;
 use crate::parts::{Brokers, ByPartition, Groups, Look, Looked, Node};
 use crate::rows;
-use crate::samples::{GroupOffset, GroupSample, PartitionSample, Standing, TopicSample};
+use crate::samples::{BrokerStatus, GroupOffset, GroupSample, PartitionSample, TopicSample};
 
 const START: i64 = 1_763_777_347_000;
 
@@ -68,7 +68,7 @@ impl Made {
     /// What is answered in second `t`: broker 3 is out from second 100 to 160, and groups do not answer meanwhile.
     fn at(&self, t: i64) -> Vec<Looked> {
         let (at, is_out) = (START + t * 1000, (100..160).contains(&t));
-        let standing = |id| if is_out && id == 3 { Standing::Fenced } else { Standing::Serves };
+        let standing = |id| if is_out && id == 3 { BrokerStatus::Fenced } else { BrokerStatus::Serves };
         let node = |id| Node { id, standing: standing(id), why: "no heartbeat".into(), ..Node::default() };
         let brokers = Brokers { controller: Some(1), nodes: [1, 2, 3].map(node).to_vec(), ..Brokers::default() };
         let topics = (0..self.topics).map(|i| self.topic(i, is_out)).collect();

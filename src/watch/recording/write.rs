@@ -92,9 +92,6 @@ impl Recorder {
     }
 
     /// Takes in what came of a look; what is to be appended to the file now.
-    ///
-    /// # Errors
-    /// Where zstd fails.
     pub fn take(&mut self, looked: Looked) -> io::Result<Vec<u8>> {
         let (part, is_told) = (looked.part, looked.answer.is_ok());
         if is_told {
@@ -105,9 +102,6 @@ impl Recorder {
     }
 
     /// Notes what no look tells: what was done from here.
-    ///
-    /// # Errors
-    /// Where zstd fails.
     pub fn note(&mut self, incident: Incident) -> io::Result<Vec<u8>> {
         self.picture.now = self.picture.now.max(incident.at);
         self.picture.note(incident);
@@ -115,9 +109,6 @@ impl Recorder {
     }
 
     /// Looks are further apart from now on, or closer.
-    ///
-    /// # Errors
-    /// Where zstd fails.
     pub fn pace(&mut self, interval: Duration) -> io::Result<()> {
         self.picture.interval = interval;
         // A head says it.
@@ -125,9 +116,6 @@ impl Recorder {
     }
 
     /// Ends the recording; what is to be appended to the file.
-    ///
-    /// # Errors
-    /// Where zstd fails.
     pub fn finish(mut self) -> io::Result<Vec<u8>> {
         self.end_chapter()?;
         Ok(std::mem::take(self.encoder.get_mut()))

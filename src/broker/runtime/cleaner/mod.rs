@@ -1,5 +1,10 @@
 //! The threads that compact logs (`cleanup.policy=compact`): each takes the log with the largest new part, in turn. What is
 //! done to a log stands in the log room; here is whose turn it is, and at which pace.
+//!
+//! The whole way: `runtime/cleaner` takes the log whose turn it is (`turn`) → `log/compaction` learns where each key of
+//! the new part stands last, writes what stays of the segments beside them, without the log's lock, and has the new
+//! files take the old ones' names under it. A log that was cut, trimmed or moved meanwhile is left as it is, and gets
+//! another turn.
 
 mod pace;
 pub mod threads;

@@ -73,9 +73,6 @@ impl BearerRules {
     }
 
     /// Whom a token stands for at this time.
-    ///
-    /// # Errors
-    /// [`BearerRefusal`].
     pub fn judge(&self, token: &str, now: TimestampMs) -> Result<Bearer, BearerRefusal> {
         match self {
             BearerRules::Unsecured(rules) => rules.judge(token, now),

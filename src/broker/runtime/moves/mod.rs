@@ -1,5 +1,11 @@
 //! Replicas that move between the log directories of this broker (KIP-113): their copies, and whose turn it is.
 //! What is done about each is decided in `state::moves`; [`mover`] does it.
+//!
+//! The whole way: gate → `api/log_dirs` → `runtime/moves/alter` has `state/moves` judge the request, and begins a copy
+//! of the log in the destination. A mover thread (`runtime/moves/mover`) looks at both logs, asks `state/moves` for the
+//! one next step, and does it: cut, begin anew, copy a mebibyte of batches, tell the controller by
+//! `runtime/directory_reports`. When the metadata names the destination and next to nothing is lacking,
+//! `partition/moving` holds appends for the rest, renames the two directories and puts the copy in the log's place.
 
 mod alter;
 pub mod mover;

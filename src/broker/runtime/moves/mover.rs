@@ -213,8 +213,8 @@ impl Mover {
         let note = |log: &Log, high_watermark| self.replicas.note_before_swap(future, log, high_watermark);
         match partition.swap(slot, &future.home, now, note)? {
             Swapped::NotYet => Ok(false),
-            Swapped::Done(grave) => {
-                self.replicas.moved(partition, &from, grave);
+            Swapped::Done(deleted_dir) => {
+                self.replicas.moved(partition, &from, deleted_dir);
                 info!(partition = %partition.name(), from = %from.display(), to = %future.log_dir().display(), "moved to another log directory");
                 Ok(true)
             }

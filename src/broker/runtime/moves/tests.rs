@@ -172,7 +172,7 @@ fn a_replica_moves_with_all_its_records_and_serves_meanwhile() {
     append(&partition, 150..160);
     assert_eq!(offsets(&partition), (0..160).collect::<Vec<_>>());
     assert_eq!(partition.lock().log.latest_epoch(), Some(LeaderEpoch(3)));
-    rig.mover.replicas.dig(TimestampMs(i64::MAX));
+    rig.mover.replicas.remove_deleted_dirs(TimestampMs(i64::MAX));
     assert_eq!(rig.names("a"), [""; 0]);
 
     let rig = rig.restart();

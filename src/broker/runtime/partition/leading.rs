@@ -4,7 +4,7 @@ use tracing::{info, warn};
 
 use super::{Inner, Partition};
 use logbus_model::{BrokerId, ErrorCode, LeaderEpoch, Offset, TimestampMs};
-use logbus_state::partition::{AlterOutcome, Altered, IsrProposal, Standing};
+use logbus_state::partition::{AlterOutcome, Altered, IsrProposal, ReplicaEligibility};
 use logbus_state::replication::{ReplicaKey, ThrottledReplicas};
 
 impl Partition {
@@ -14,7 +14,7 @@ impl Partition {
     }
 
     /// Takes what became of a broker: fenced, or back.
-    pub fn broker_changed(&self, broker: BrokerId, standing: Standing, now: TimestampMs) {
+    pub fn broker_changed(&self, broker: BrokerId, standing: ReplicaEligibility, now: TimestampMs) {
         let mut inner = self.inner.lock();
         if inner.state.broker_changed(broker, standing) && inner.unopened.is_none() {
             inner.after_move(0, now);

@@ -189,9 +189,6 @@ impl PartitionLog {
     }
 
     /// Notes that a leader's term begins at the log's end, before its first append.
-    ///
-    /// # Errors
-    /// [`LogError::Fenced`].
     pub fn begin_epoch(&mut self, epoch: LeaderEpoch) -> Result<(), LogError> {
         match self.made_mut() {
             Some(log) => log.assign_epoch_start(epoch, log.end_offset()),

@@ -60,9 +60,6 @@ pub enum Swapped {
 
 impl Partition {
     /// Compares the log with its copy.
-    ///
-    /// # Errors
-    /// [`CopyError::Gone`].
     pub fn look(&self, copy: &Log) -> Result<Look, CopyError> {
         let inner = self.lock();
         self.check_moves()?;
@@ -140,8 +137,8 @@ impl Partition {
         ready(&inner, log, now).and_then(|()| note(log, high_watermark)).map_err(CopyError::Copy)?;
 
         let (from, former) = (self.log_dir(), inner.log.path());
-        let grave = former.with_file_name(delete_dir_name(&self.name));
-        let buried = match fs::rename(&former, &grave) {
+        let deleted_dir = former.with_file_name(delete_dir_name(&self.name));
+        let is_renamed = match fs::rename(&former, &deleted_dir) {
             Ok(()) => true,
             // It never held a record.
             Err(e) if e.kind() == io::ErrorKind::NotFound => false,
@@ -151,7 +148,7 @@ impl Partition {
             }
         };
         if let Err(fault) = log.rename_to(&home.log_dir.join(self.name.to_string())) {
-            if buried && let Err(source) = fs::rename(&grave, &former) {
+            if is_renamed && let Err(source) = fs::rename(&deleted_dir, &former) {
                 let fault = LogError::Io { action: "rename back", path: former, source };
                 return Err(self.source_fault(&mut inner, &fault));
             }
@@ -164,7 +161,7 @@ impl Partition {
         self.settle_in(&mut inner);
         drop(inner);
         sync_dir(&home.log_dir).and_then(|()| sync_dir(&from)).map_err(CopyError::Copy)?;
-        Ok(Swapped::Done(buried.then_some(grave)))
+        Ok(Swapped::Done(is_renamed.then_some(deleted_dir)))
     }
 
     /// What the copy lacks, as much as is copied at once.

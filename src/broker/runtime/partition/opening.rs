@@ -68,9 +68,6 @@ impl Partition {
     }
 
     /// Has a new log begin where an earlier one of the partition ended, if this broker leads it.
-    ///
-    /// # Errors
-    /// A disk fault.
     pub fn begin_behind(&self, lost_end: Offset) -> Result<(), LogError> {
         let mut inner = self.inner.lock();
         if inner.state.is_leader() {

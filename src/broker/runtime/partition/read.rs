@@ -10,7 +10,7 @@ use crate::runtime::session_changes::SessionChanges;
 use crate::runtime::waiters::FetchWaiter;
 use logbus_log::{AbortedTxn, FileSlice, LogError, ReadError};
 use logbus_model::{BrokerId, ErrorCode, LeaderEpoch, Offset, TimestampMs};
-use logbus_state::partition::{FollowerFetch, Isolation, LogEnds, Standing};
+use logbus_state::partition::{FollowerFetch, Isolation, LogEnds, ReplicaEligibility};
 use logbus_wire::batch::batches;
 
 /// What a fetch asks of a partition.
@@ -44,7 +44,7 @@ pub struct FollowerRead {
     /// The start of its log, or -1.
     pub log_start: Offset,
     /// What the metadata says of it.
-    pub standing: Standing,
+    pub standing: ReplicaEligibility,
     /// When its request came.
     pub now: TimestampMs,
 }

@@ -35,10 +35,10 @@ struct Bench {
 
 /// A partition that nobody syncs but the test: its flusher has no thread.
 fn bench(flush_messages: u64, isr: &[i32]) -> Bench {
-    bench_in(tempfile::tempdir().unwrap(), Standing::New, flush_messages, isr)
+    bench_in(tempfile::tempdir().unwrap(), LogPresence::New, flush_messages, isr)
 }
 
-fn bench_in(root: tempfile::TempDir, standing: Standing, flush_messages: u64, isr: &[i32]) -> Bench {
+fn bench_in(root: tempfile::TempDir, presence: LogPresence, flush_messages: u64, isr: &[i32]) -> Bench {
     let name = TopicPartition::new(TopicName::new("t").unwrap(), 0);
     let log_config = Arc::new(LogConfig { flush_messages: Some(flush_messages), ..LogConfig::default() });
     let isr: logbus_state::metadata::Replicas = isr.iter().map(|&id| BrokerId(id)).collect();
@@ -73,7 +73,7 @@ fn bench_in(root: tempfile::TempDir, standing: Standing, flush_messages: u64, is
         topic_ids: Default::default(),
     });
     let background = Background { maintenance: Arc::default(), page_cache: None, proposals: Arc::default() };
-    let partition = Partition::new(name, Uuid(1), standing, state, config, home, Arc::new(background));
+    let partition = Partition::new(name, Uuid(1), presence, state, config, home, Arc::new(background));
     Bench { _root: root, partition: Arc::new(partition) }
 }
 
@@ -95,7 +95,7 @@ impl Bench {
         let high_watermark = self.partition.lock().log.end_offset();
         self.partition.close_clean(NOW).unwrap();
         let spec = RecoverySpec { clean_shutdown: true, ..RecoverySpec::default() };
-        bench_in(self._root, Standing::OnDisk(Unopened { spec, high_watermark }), 1000, &[1])
+        bench_in(self._root, LogPresence::OnDisk(Unopened { spec, high_watermark }), 1000, &[1])
     }
 
     fn produce(&self, acks: Acks) -> Result<Appended, ErrorCode> {

@@ -22,9 +22,6 @@ impl Partition {
     }
 
     /// Tells the bound on the page cache of what was appended since it was last told, once that is `least` bytes.
-    ///
-    /// # Errors
-    /// A disk fault.
     pub fn tell_appended(&self, least: u64) -> Result<(), LogError> {
         // Asked of every partition that moves, every second: no lock where nobody wants to know.
         if self.background.page_cache.is_none() {
@@ -41,9 +38,6 @@ impl Partition {
     }
 
     /// Marks the log where it ends (`Log::mark`), and gives the offset.
-    ///
-    /// # Errors
-    /// A disk fault.
     pub fn mark(&self) -> Result<Offset, LogError> {
         let mut inner = self.inner.lock();
         inner.asked_for_mark = false;
@@ -56,9 +50,6 @@ impl Partition {
     /// Gives back the files that nobody reads, and all files and indexes if the log did not grow since it ended at
     /// `seen`. `Ok(None)` when the partition came to rest: everything is on disk, and the next append or read tells of
     /// it anew. Else where the log ends.
-    ///
-    /// # Errors
-    /// A disk fault.
     pub fn rest(&self, seen: Option<Offset>) -> Result<Option<Offset>, LogError> {
         let mut inner = self.inner.lock();
         if inner.unopened.is_some() {
@@ -183,9 +174,6 @@ impl Partition {
     }
 
     /// Applies retention; the segments that went, for the log.
-    ///
-    /// # Errors
-    /// A disk fault.
     pub fn retain(&self, now: TimestampMs) -> Result<Vec<DeletedSegment>, LogError> {
         let mut inner = self.inner.lock();
         if inner.log.made().is_none() {

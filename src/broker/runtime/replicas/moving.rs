@@ -123,9 +123,6 @@ impl Replicas {
     }
 
     /// Writes what a start must know of a copy that is about to be the partition's log.
-    ///
-    /// # Errors
-    /// [`LogError::Io`].
     pub fn note_before_swap(&self, future: &FutureReplica, log: &Log, high_watermark: Offset) -> Result<(), LogError> {
         self.note_copy(future, log);
         let Some(dir) = self.dirs.at(future.log_dir()) else { return Ok(()) };
@@ -138,10 +135,10 @@ impl Replicas {
     }
 
     /// Takes that a partition's log lies in another directory now than in `from`, and has the former one removed.
-    pub fn moved(&self, partition: &Partition, from: &Path, grave: Option<PathBuf>) {
+    pub fn moved(&self, partition: &Partition, from: &Path, deleted_dir: Option<PathBuf>) {
         self.futures.forget(partition.replica_key());
-        if let Some(grave) = grave {
-            self.dig_later(partition, grave);
+        if let Some(deleted_dir) = deleted_dir {
+            self.remove_later(partition, deleted_dir);
         }
         let Some(dir) = self.dirs.at(from) else { return };
         dir.count(-1);

@@ -406,7 +406,7 @@ fn what_the_last_run_had_no_time_to_remove_is_removed() {
     first.remove(Uuid(1), 0, true);
     drop(first);
     let replicas = open(root.path());
-    replicas.dig(NOW);
+    replicas.remove_deleted_dirs(NOW);
     let left = std::fs::read_dir(root.path()).unwrap().filter(|e| e.as_ref().unwrap().path().is_dir()).count();
     assert_eq!(left, 0);
 }

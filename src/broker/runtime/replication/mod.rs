@@ -4,6 +4,17 @@
 //! [`Replication`] is told by [`Replication::follow`] and [`Replication::leave`] what this broker follows, as the metadata
 //! says. From [`Replication::start`] on, `num.replica.fetchers` tasks for each leader fetch it: one connection and one
 //! fetch session each. [`isr::run`] is the task that speaks to the controller.
+//!
+//! The whole way: `runtime/broker.apply` tells `runtime/replication` whom to follow → a fetcher for each leader asks
+//! for all its partitions in one fetch session (`state/replication/session`) → at the leader `api/fetch` is the
+//! consumers' path, but that `runtime/partition.read` notes how far the follower is: `state/partition` moves the high
+//! watermark, and may propose another in-sync set, which `runtime/replication/isr` takes to the controller. Back at the
+//! follower `state/replication` says what the answer means: append (CRCs are checked again, outside of the lock), cut
+//! the log where the two part, or ask where the leader's begins. Neither side goes through the thousands of partitions
+//! that a session may have: partitions put their places into its `runtime/session_changes` when they move, the fetcher
+//! keeps a list of the lines that did, and everything is gone through twice a second at most. A waiting fetch is woken
+//! by records, and 5 ms after a high watermark that its follower does not know; a fetcher that is given a new partition
+//! does not wait for the fetch that is under way.
 
 mod fetcher;
 pub mod isr;

@@ -17,7 +17,7 @@ pub struct LogEnds {
 
 /// What the metadata says of a broker. The default is one that is not there.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Standing {
+pub struct ReplicaEligibility {
     /// The epoch of its registration, if it is registered.
     pub epoch: Option<i64>,
     /// Neither fenced nor shutting down.
@@ -52,7 +52,7 @@ pub struct Follower {
     pub caught_up: TimestampMs,
     /// The broker epoch that it last fetched under.
     broker_epoch: Option<i64>,
-    standing: Standing,
+    standing: ReplicaEligibility,
     /// Where the leader's log ended at its last fetch.
     seen_end: Offset,
     /// When that was.
@@ -67,7 +67,7 @@ impl Follower {
             log_start: Offset::NONE,
             caught_up: TimestampMs(0),
             broker_epoch: None,
-            standing: Standing { epoch: None, active: false },
+            standing: ReplicaEligibility { epoch: None, active: false },
             seen_end: Offset::NONE,
             fetched: TimestampMs(0),
         }
@@ -90,7 +90,7 @@ impl Follower {
 
     /// Notes a fetch. It had everything now if it asks for the leader's end, and at its last fetch if it asks for what
     /// was the end then: a follower of a busy leader never sees the end, and is in sync all the same.
-    fn note(&mut self, fetch: &FollowerFetch, standing: Standing, leader_end: Offset, now: TimestampMs) {
+    fn note(&mut self, fetch: &FollowerFetch, standing: ReplicaEligibility, leader_end: Offset, now: TimestampMs) {
         if fetch.offset >= leader_end {
             self.caught_up = self.caught_up.max(now);
         } else if fetch.offset >= self.seen_end {
@@ -156,7 +156,7 @@ impl Leading {
                 }
                 if isr_before.contains(id) && !in_sync {
                     // The controller has a reason. It must not hold back the others until it is heard of again.
-                    known.standing = Standing::default();
+                    known.standing = ReplicaEligibility::default();
                 }
             } else {
                 let mut new = Follower::new(*id);
@@ -174,7 +174,7 @@ impl Leading {
     pub(super) fn note(
         &mut self,
         fetch: &FollowerFetch,
-        standing: Standing,
+        standing: ReplicaEligibility,
         leader_end: Offset,
         now: TimestampMs,
     ) -> Option<Result<(), ErrorCode>> {
@@ -186,7 +186,7 @@ impl Leading {
         Some(Ok(()))
     }
 
-    pub(super) fn broker_changed(&mut self, broker: BrokerId, standing: Standing) -> bool {
+    pub(super) fn broker_changed(&mut self, broker: BrokerId, standing: ReplicaEligibility) -> bool {
         let known = self.followers.iter_mut().find(|f| f.id == broker && f.standing != standing);
         known.map(|follower| follower.standing = standing).is_some()
     }

@@ -22,7 +22,7 @@ mod turned_away;
 mod verification;
 
 pub use isr::{AlterOutcome, Altered, IsrProposal};
-pub use leader::{Follower, FollowerFetch, LogEnds, Standing};
+pub use leader::{Follower, FollowerFetch, LogEnds, ReplicaEligibility};
 pub use turned_away::TurnedAway;
 pub use verification::{Ticket, Verifications};
 
@@ -273,7 +273,7 @@ impl PartitionState {
     pub fn follower_fetched(
         &mut self,
         fetch: &FollowerFetch,
-        standing: Standing,
+        standing: ReplicaEligibility,
         log: LogEnds,
         rules: IsrRules,
         now: TimestampMs,
@@ -291,7 +291,7 @@ impl PartitionState {
 
     /// Takes what became of a broker: fenced, or back under another epoch. Gives whether anything follows from it, so
     /// that the caller calls [`PartitionState::advance`].
-    pub fn broker_changed(&mut self, broker: BrokerId, standing: Standing) -> bool {
+    pub fn broker_changed(&mut self, broker: BrokerId, standing: ReplicaEligibility) -> bool {
         self.leading.as_mut().is_some_and(|leading| leading.broker_changed(broker, standing))
     }
 

@@ -6,7 +6,7 @@ use super::*;
 
 const NOW: TimestampMs = TimestampMs(1_000_000);
 const LAG: i64 = 30_000;
-const ACTIVE: Standing = Standing { epoch: Some(9), active: true };
+const ACTIVE: ReplicaEligibility = ReplicaEligibility { epoch: Some(9), active: true };
 
 fn ids(list: &[i32]) -> Replicas {
     list.iter().map(|&id| BrokerId(id)).collect()
@@ -135,9 +135,9 @@ fn a_follower_joins_only_with_all_that_stood_there_when_the_term_began() {
 #[test]
 fn brokers_that_are_fenced_leaving_or_of_another_life_do_not_join() {
     let standings = [
-        Standing { epoch: Some(9), active: false },
-        Standing { epoch: Some(8), active: true },
-        Standing { epoch: None, active: true },
+        ReplicaEligibility { epoch: Some(9), active: false },
+        ReplicaEligibility { epoch: Some(8), active: true },
+        ReplicaEligibility { epoch: None, active: true },
     ];
     for standing in standings {
         let mut state = led(&[1]);
@@ -152,7 +152,7 @@ fn brokers_that_are_fenced_leaving_or_of_another_life_do_not_join() {
 #[test]
 fn a_fetch_of_an_earlier_life_and_one_of_a_stranger_are_refused_and_leave_no_trace() {
     let mut state = led(&[1, 2]);
-    let reborn = Standing { epoch: Some(10), active: true };
+    let reborn = ReplicaEligibility { epoch: Some(10), active: true };
     let refused = |state: &mut PartitionState, fetch: FollowerFetch, standing| {
         state.follower_fetched(&fetch, standing, ends(5), rules(1), NOW).unwrap_err()
     };
@@ -197,7 +197,7 @@ fn a_caught_up_follower_out_of_sync_is_waited_for_until_its_broker_is_fenced() {
     let proposal = fetched(&mut state, 2, 0, 0, 0).proposal.unwrap();
     assert_eq!(state.altered(&proposal, &AlterOutcome::Refused(ErrorCode::IneligibleReplica)), Altered::Withdrawn);
     assert!(!state.advance(Offset(5), low, NOW + 1), "it is no more than a moment behind");
-    assert!(state.broker_changed(BrokerId(2), Standing { epoch: Some(9), active: false }));
+    assert!(state.broker_changed(BrokerId(2), ReplicaEligibility { epoch: Some(9), active: false }));
     assert!(state.advance(Offset(5), low, NOW + 2));
     assert!(!state.broker_changed(BrokerId(7), ACTIVE), "a stranger");
 }
@@ -406,8 +406,8 @@ impl World {
         World { state, word, log_end: 0, follower_ends: [0; 2], active: [true; 2], under_way: None, now: NOW }
     }
 
-    fn standing(&self, follower: usize) -> Standing {
-        Standing { epoch: Some(9), active: self.active[follower] }
+    fn standing(&self, follower: usize) -> ReplicaEligibility {
+        ReplicaEligibility { epoch: Some(9), active: self.active[follower] }
     }
 
     fn happen(&mut self, event: Event) {

@@ -1,4 +1,6 @@
 //! What is asked of the machine, and what it answers.
+//!
+//! It and `transaction` name each other: they are the vocabulary of one machine.
 
 use std::sync::Arc;
 

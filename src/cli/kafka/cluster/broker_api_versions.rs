@@ -44,9 +44,6 @@ pub const OPTIONS: &[Opt] = &[
 ];
 
 /// Runs the tool.
-///
-/// # Errors
-/// How it stopped.
 pub fn run(args: &[String], streams: &mut Streams<'_>) -> Result<(), Stop> {
     let about = "This tool helps to retrieve broker version information.";
     let options = parse(OPTIONS, args).map_err(|error| Stop::Failure(error.to_string()))?;

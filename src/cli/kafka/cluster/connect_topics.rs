@@ -59,9 +59,6 @@ pub(in crate::kafka) const COMMANDS: Commands = Commands {
 const TOPICS: [(&str, i32); 3] = [("offset.storage", 25), ("config.storage", 1), ("status.storage", 5)];
 
 /// Runs the tool.
-///
-/// # Errors
-/// How it stopped.
 pub fn run(args: &[String], streams: &mut Streams<'_>) -> Result<(), Stop> {
     let line = match COMMANDS.parse(args) {
         Ok(line) => line,

@@ -123,9 +123,6 @@ const COMMAND: Parser =
     Parser { prog: PROG, description: "", arguments: &[], group: Group::None, before: &[], after: &[] };
 
 /// Runs the tool.
-///
-/// # Errors
-/// How it stopped.
 pub fn run(args: &[String], streams: &mut Streams<'_>) -> Result<(), Stop> {
     let line = match COMMANDS.parse(args) {
         Ok(line) => line,

@@ -180,9 +180,6 @@ pub(in crate::kafka) const COMMANDS: Commands = Commands {
 };
 
 /// Runs the tool.
-///
-/// # Errors
-/// How it stopped.
 pub fn run(args: &[String], streams: &mut Streams<'_>) -> Result<(), Stop> {
     if COMMANDS.parser.scan(args, true).is_ok_and(|(before, ..)| before.has("-v")) {
         writeln!(streams.out, "{KAFKA_VERSION} (Commit:{KAFKA_COMMIT})")?;

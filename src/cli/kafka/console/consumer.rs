@@ -85,9 +85,6 @@ pub const OPTIONS: &[Opt] = &[
 const CLASS: &str = "org.apache.kafka.tools.consumer.ConsoleConsumer";
 
 /// Runs the tool.
-///
-/// # Errors
-/// How it stopped.
 pub fn run(args: &[String], streams: &mut Streams<'_>) -> Result<(), Stop> {
     let options = parse(OPTIONS, args).map_err(Stop::usage_option)?;
     let about = "This tool helps to read data from Kafka topics and outputs it to standard output";

@@ -142,9 +142,6 @@ fn told(error: OptionError) -> Stop {
 }
 
 /// Runs the tool.
-///
-/// # Errors
-/// How it stopped.
 pub fn run(args: &[String], streams: &mut Streams<'_>) -> Result<(), Stop> {
     let options = parse(OPTIONS, args).map_err(Stop::usage_option)?;
     let about = "This tool helps to read data from standard input and publish it to Kafka.";

@@ -63,9 +63,6 @@ const ABOUT: &str =
     "This tool helps to read data from Kafka topics using share groups and outputs it to standard output.";
 
 /// Runs the tool.
-///
-/// # Errors
-/// How it stopped.
 pub fn run(args: &[String], streams: &mut Streams<'_>) -> Result<(), Stop> {
     let options = parse(OPTIONS, args).map_err(Stop::usage_option)?;
     help_or_version(&options, args.is_empty(), ABOUT, streams)?;

@@ -68,9 +68,6 @@ impl Declined {
 
 impl Commands {
     /// Parses the words behind the tool's name.
-    ///
-    /// # Errors
-    /// [`Declined`].
     pub fn parse(&self, args: &[String]) -> Result<Line, Declined> {
         let (before, chosen, at) = self.parser.scan(args, true).map_err(|refused| self.declined(refused))?;
         let Some(word) = args.get(at) else { return Err(self.wrong("too few arguments".to_owned())) };

@@ -148,9 +148,6 @@ pub fn name_in_use_old_first(options: &Options, old: &'static str, new: &'static
 }
 
 /// Writes a line as log4j does in the tools' own layout.
-///
-/// # Errors
-/// The stream's.
 pub fn log4j(level: &str, text: impl std::fmt::Display, err: &mut dyn Write) -> io::Result<()> {
     let now = jiff::Zoned::now().strftime("%Y-%m-%d %H:%M:%S,%3f").to_string();
     writeln!(err, "[{now}] {level} {text}")
@@ -179,9 +176,6 @@ pub fn key_values(words: &[&str]) -> Vec<(String, String)> {
 }
 
 /// The table of options as jopt-simple's default formatter lays it out: two columns in 80, hanging indent of two.
-///
-/// # Errors
-/// The stream's.
 pub fn print_table(table: &[Opt], out: &mut dyn Write) -> io::Result<()> {
     const WIDTH: usize = 80;
     const GAP: usize = 2;

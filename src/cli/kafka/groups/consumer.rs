@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use serde_json::{Value, json};
 
+use crate::kafka::action_error::{ActionError, EXECUTION, RUNTIME, misused};
 use crate::kafka::answer;
 use crate::kafka::cluster::{Failure, block_on, connect, vouch};
 use crate::kafka::grammar::jopt::{Opt, Options, Type, parse};
@@ -18,7 +19,6 @@ use crate::kafka::groups::options as of_groups;
 use crate::kafka::groups::resets::{
     Moved, NoTarget, TARGETS, at_most_one, carry_out, export, in_order, no_target, target, tell_active,
 };
-use crate::kafka::groups::trouble::{EXECUTION, RUNTIME, Trouble, misused};
 use crate::kafka::java::hash_map_order;
 use crate::kafka::tool::{Grammar, Tool};
 use logbus_client::{At, ClientError, Cluster};
@@ -106,9 +106,6 @@ const NOT_EXECUTED: &str = "WARN: No action will be performed as the --execute o
 pub(in crate::kafka) const DESCRIBED: &str = "described-groups";
 
 /// Runs the tool.
-///
-/// # Errors
-/// How it stopped.
 pub fn run(args: &[String], streams: &mut Streams<'_>) -> Result<(), Stop> {
     let options = parse(OPTIONS, args).map_err(Stop::uncaught_option)?;
     check(&options, args.is_empty(), streams)?;
@@ -150,9 +147,9 @@ pub fn run(args: &[String], streams: &mut Streams<'_>) -> Result<(), Stop> {
     })?;
     match done {
         Ok(()) => Ok(()),
-        Err(Trouble::Stop(stop)) => Err(stop),
+        Err(ActionError::Stop(stop)) => Err(stop),
         // What goes wrong on the way is said, and the tool still ends with 0.
-        Err(Trouble::Failed(failure)) => {
+        Err(ActionError::Failed(failure)) => {
             let cause = failure.message.lines().next().unwrap_or_default();
             writeln!(streams.out, "\nError: Executing consumer group command failed due to {cause}")?;
             streams.out.flush()?;
@@ -240,7 +237,7 @@ fn check(options: &Options, nothing_given: bool, streams: &mut Streams<'_>) -> R
 /// Requests about groups begin at their coordinator, which could not be asked for.
 const FIND: &str = "(api=FIND_COORDINATOR)";
 
-async fn act(cluster: &Cluster, options: &Options, streams: &mut Streams<'_>) -> Result<(), Trouble> {
+async fn act(cluster: &Cluster, options: &Options, streams: &mut Streams<'_>) -> Result<(), ActionError> {
     if options.has("list") {
         list(cluster, options, streams.out).await
     } else if options.has("describe") {
@@ -255,7 +252,7 @@ async fn act(cluster: &Cluster, options: &Options, streams: &mut Streams<'_>) ->
 }
 
 /// Names that `--group` gives, or all consumer groups.
-async fn chosen(cluster: &Cluster, options: &Options) -> Result<Vec<String>, Trouble> {
+async fn chosen(cluster: &Cluster, options: &Options) -> Result<Vec<String>, ActionError> {
     if options.has("all-groups") {
         return Ok(listed(cluster, &[], &[]).await?.into_iter().map(|group| group.group).collect());
     }
@@ -263,7 +260,11 @@ async fn chosen(cluster: &Cluster, options: &Options) -> Result<Vec<String>, Tro
 }
 
 /// Consumer groups of the classic and the new protocol, in the order of Java's map of results.
-async fn listed(cluster: &Cluster, states: &[String], types: &[String]) -> Result<Vec<groups::ListedGroup>, Trouble> {
+async fn listed(
+    cluster: &Cluster,
+    states: &[String],
+    types: &[String],
+) -> Result<Vec<groups::ListedGroup>, ActionError> {
     let (mut all, silent) = groups::list_as_answered(cluster, states, types)
         .await
         .map_err(|error| Failure::without_brokers(&error, "ListGroups").inside(EXECUTION).inside(RUNTIME))?;
@@ -278,7 +279,7 @@ async fn listed(cluster: &Cluster, states: &[String], types: &[String]) -> Resul
     Ok(all)
 }
 
-async fn list(cluster: &Cluster, options: &Options, out: &mut dyn Write) -> Result<(), Trouble> {
+async fn list(cluster: &Cluster, options: &Options, out: &mut dyn Write) -> Result<(), ActionError> {
     let (with_type, with_state) = (options.has("type"), options.has("state"));
     let states = match options.value("state")? {
         Some(words) if !words.is_empty() => text::states(words).map_err(misused)?,
@@ -299,7 +300,7 @@ async fn list(cluster: &Cluster, options: &Options, out: &mut dyn Write) -> Resu
     Ok(text::print_list(&groups, with_type, with_state, out)?)
 }
 
-async fn describe(cluster: &Cluster, options: &Options, streams: &mut Streams<'_>) -> Result<(), Trouble> {
+async fn describe(cluster: &Cluster, options: &Options, streams: &mut Streams<'_>) -> Result<(), ActionError> {
     let verbose = options.has("verbose");
     let mut described: BTreeMap<String, DescribedGroup> = BTreeMap::new();
     let names = chosen(cluster, options).await?;
@@ -363,7 +364,7 @@ fn with_group(error: ClientError, group: &str) -> OpsError {
     .into()
 }
 
-async fn delete(cluster: &Cluster, options: &Options, out: &mut dyn Write) -> Result<(), Trouble> {
+async fn delete(cluster: &Cluster, options: &Options, out: &mut dyn Write) -> Result<(), ActionError> {
     let names = chosen(cluster, options).await?;
     let (mut gone, mut kept) = (Vec::new(), Vec::new());
     match groups::delete(cluster, &names).await {
@@ -399,7 +400,7 @@ async fn delete(cluster: &Cluster, options: &Options, out: &mut dyn Write) -> Re
     Ok(())
 }
 
-async fn reset(cluster: &Cluster, options: &Options, streams: &mut Streams<'_>) -> Result<(), Trouble> {
+async fn reset(cluster: &Cluster, options: &Options, streams: &mut Streams<'_>) -> Result<(), ActionError> {
     let mut names = chosen(cluster, options).await?;
     hash_map_order(&mut names, |name| name);
     let mut moved = Moved::new();
@@ -418,7 +419,7 @@ async fn reset_group(
     options: &Options,
     group: &str,
     streams: &mut Streams<'_>,
-) -> Result<Vec<(At, i64)>, Trouble> {
+) -> Result<Vec<(At, i64)>, ActionError> {
     match groups::describe_one(cluster, group).await {
         Ok(described) if !described.is_inactive() => {
             tell_active(group, &described.state, streams.out)?;
@@ -457,7 +458,7 @@ async fn reset_group(
     Ok(in_order(plan.moves))
 }
 
-async fn delete_offsets(cluster: &Cluster, options: &Options, out: &mut dyn Write) -> Result<(), Trouble> {
+async fn delete_offsets(cluster: &Cluster, options: &Options, out: &mut dyn Write) -> Result<(), ActionError> {
     let group = options.value("group")?.unwrap_or_default().to_owned();
     let (wanted, results) = offset_deletion::partitions(cluster, topic_words(options)?).await;
     let done = offset_deletion::delete(cluster, &group, wanted, results, out).await?;
@@ -465,6 +466,6 @@ async fn delete_offsets(cluster: &Cluster, options: &Options, out: &mut dyn Writ
 }
 
 /// What `--topic` names.
-fn topic_words(options: &Options) -> Result<Vec<offset_deletion::TopicWord>, Trouble> {
+fn topic_words(options: &Options) -> Result<Vec<offset_deletion::TopicWord>, ActionError> {
     offset_deletion::topic_words(&options.values("topic")).map_err(misused)
 }

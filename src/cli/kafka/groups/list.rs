@@ -40,9 +40,6 @@ const TYPES: [&str; 4] = ["Classic", "Consumer", "Share", "Streams"];
 const ABOUT: &str = "This tool helps to list groups of all types.";
 
 /// Runs the tool.
-///
-/// # Errors
-/// How it stopped.
 pub fn run(args: &[String], streams: &mut Streams<'_>) -> Result<(), Stop> {
     let options = parse(OPTIONS, args).map_err(Stop::usage_option)?;
     if !options.has("bootstrap-server") && !options.has("help") && !options.has("version") {

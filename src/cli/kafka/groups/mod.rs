@@ -13,4 +13,3 @@ pub(super) mod streams_act;
 pub mod streams_reset;
 pub(super) mod streams_text;
 pub(super) mod streams_topology;
-pub(super) mod trouble;

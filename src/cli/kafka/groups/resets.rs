@@ -3,11 +3,11 @@
 
 use std::io::{self, Write};
 
+use crate::kafka::action_error::{ActionError, RUNTIME, misused};
 use crate::kafka::answer;
 use crate::kafka::cluster::{Failure, unread};
 use crate::kafka::grammar::jopt::{OptionError, Options};
 use crate::kafka::grammar::usage::{Stop, Streams, forbid, log4j};
-use crate::kafka::groups::trouble::{RUNTIME, Trouble, misused};
 use crate::kafka::java::datetime::parse_datetime;
 use crate::kafka::java::{parse_duration, partition_map_order};
 use logbus_client::{At, Cluster, read_text};
@@ -28,7 +28,7 @@ pub(in crate::kafka) fn at_most_one(options: &Options, choice: &[&'static str]) 
 }
 
 /// What is said where a tool needs a target and has none.
-pub(in crate::kafka) fn no_target() -> Trouble {
+pub(in crate::kafka) fn no_target() -> ActionError {
     let all: Vec<String> = TARGETS.iter().map(|target| format!("[{target}]")).collect();
     misused(format!("Option '[reset-offsets]' requires one of the following scenarios: [{}]", all.join(", ")))
 }
@@ -175,13 +175,13 @@ pub(in crate::kafka) async fn carry_out(
     (scope, to): (&Scope, &ResetTo),
     call: &str,
     streams: &mut Streams<'_>,
-) -> Result<ResetPlan, Trouble> {
+) -> Result<ResetPlan, ActionError> {
     let plan = reset::plan(cluster, group, scope, to).await.map_err(|error| match error {
         OpsError::Invalid(message) if message.starts_with("The partitions ") => {
             Failure::of("org.apache.kafka.common.errors.UnknownTopicOrPartitionException", message).into()
         }
         OpsError::Invalid(message) => misused(message),
-        other => Trouble::from(Failure::of_error(&other, "describeTopics")),
+        other => ActionError::from(Failure::of_error(&other, "describeTopics")),
     })?;
     tell_notes(&plan.moves, to, streams)?;
     if options.has("execute") {

@@ -6,6 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::io::Write;
 use std::time::Duration;
 
+use crate::kafka::action_error::{ActionError, EXECUTION, RUNTIME, misused};
 use crate::kafka::answer;
 use crate::kafka::cluster::{Failure, block_on, connect};
 use crate::kafka::grammar::jopt::{Opt, Options, Type, parse};
@@ -16,7 +17,6 @@ use crate::kafka::groups::offset_deletion::{TopicWord, topic_words};
 use crate::kafka::groups::options as of_groups;
 use crate::kafka::groups::resets::{NoTarget, at_most_one, export, in_order, target, tell_notes};
 use crate::kafka::groups::share_text as text;
-use crate::kafka::groups::trouble::{EXECUTION, RUNTIME, Trouble, misused};
 use crate::kafka::java::{hash_map_order, hash_map_order_copied, partition_map_order};
 use crate::kafka::tool::{Grammar, Tool};
 use logbus_client::{At, ClientError, Cluster};
@@ -93,9 +93,6 @@ const SCOPES: [&str; 3] = ["topic", "all-topics", "from-file"];
 const TARGETS: [&str; 6] = ["to-offset", "to-datetime", "to-earliest", "to-latest", "to-current", "from-file"];
 
 /// Runs the tool.
-///
-/// # Errors
-/// How it stopped.
 pub fn run(args: &[String], streams: &mut Streams<'_>) -> Result<(), Stop> {
     let options = parse(OPTIONS, args).map_err(Stop::uncaught_option)?;
     check(&options, args.is_empty(), streams)?;
@@ -107,9 +104,9 @@ pub fn run(args: &[String], streams: &mut Streams<'_>) -> Result<(), Stop> {
     })?;
     match done {
         Ok(()) => Ok(()),
-        Err(Trouble::Stop(stop)) => Err(stop),
+        Err(ActionError::Stop(stop)) => Err(stop),
         // What goes wrong on the way is said, and the tool still ends with 0.
-        Err(Trouble::Failed(failure)) => {
+        Err(ActionError::Failed(failure)) => {
             writeln!(streams.out, "\nError: Executing share group command failed due to {}", failure.message)?;
             streams.out.flush()?;
             writeln!(streams.err, "{failure}")?;
@@ -173,7 +170,7 @@ fn check(options: &Options, nothing_given: bool, streams: &mut Streams<'_>) -> R
     )
 }
 
-fn connect_within(options: &Options) -> Result<Cluster, Trouble> {
+fn connect_within(options: &Options) -> Result<Cluster, ActionError> {
     let cluster = connect(options).map_err(|failure| match failure.exception.starts_with("java.") {
         true => failure.inside(RUNTIME),
         false => failure,
@@ -184,7 +181,7 @@ fn connect_within(options: &Options) -> Result<Cluster, Trouble> {
     Ok(Cluster::new(config))
 }
 
-async fn act(cluster: &Cluster, options: &Options, streams: &mut Streams<'_>) -> Result<(), Trouble> {
+async fn act(cluster: &Cluster, options: &Options, streams: &mut Streams<'_>) -> Result<(), ActionError> {
     if options.has("list") {
         list(cluster, options, streams.out).await
     } else if options.has("describe") {
@@ -223,7 +220,7 @@ async fn names(cluster: &Cluster, options: &Options) -> Result<Vec<String>, Fail
     Ok(options.values("group").into_iter().map(str::to_owned).collect())
 }
 
-async fn list(cluster: &Cluster, options: &Options, out: &mut dyn Write) -> Result<(), Trouble> {
+async fn list(cluster: &Cluster, options: &Options, out: &mut dyn Write) -> Result<(), ActionError> {
     if !options.has("state") {
         let groups = listed(cluster, &[]).await.map_err(|failure| failure.inside(RUNTIME))?;
         answer::rows("groups", &groups);
@@ -241,7 +238,7 @@ async fn list(cluster: &Cluster, options: &Options, out: &mut dyn Write) -> Resu
     Ok(text::print_list(&groups, out)?)
 }
 
-async fn describe(cluster: &Cluster, options: &Options, streams: &mut Streams<'_>) -> Result<(), Trouble> {
+async fn describe(cluster: &Cluster, options: &Options, streams: &mut Streams<'_>) -> Result<(), ActionError> {
     let verbose = options.has("verbose");
     let mut names = names(cluster, options).await?;
     hash_map_order(&mut names, |name| name);
@@ -283,7 +280,7 @@ async fn describe(cluster: &Cluster, options: &Options, streams: &mut Streams<'_
     Ok(offsets.iter().try_for_each(|(name, rows)| text::print_offsets(name, rows, verbose, streams.out))?)
 }
 
-async fn delete(cluster: &Cluster, options: &Options, out: &mut dyn Write) -> Result<(), Trouble> {
+async fn delete(cluster: &Cluster, options: &Options, out: &mut dyn Write) -> Result<(), ActionError> {
     let there = listed(cluster, &[]).await.map_err(|failure| failure.inside(RUNTIME))?;
     let wanted: Vec<String> = match options.has("all-groups") {
         true => there.iter().map(|group| group.group.clone()).collect(),
@@ -333,7 +330,7 @@ fn undeletable(name: &str, listed: Option<&ListedGroup>) -> Option<Failure> {
     }
 }
 
-async fn delete_offsets(cluster: &Cluster, options: &Options, out: &mut dyn Write) -> Result<(), Trouble> {
+async fn delete_offsets(cluster: &Cluster, options: &Options, out: &mut dyn Write) -> Result<(), ActionError> {
     let group = options.value("group")?.unwrap_or_default().to_owned();
     let topics: BTreeSet<String> = options.values("topic").into_iter().map(str::to_owned).collect();
     let asked: Vec<String> = topics.iter().cloned().collect();
@@ -379,11 +376,11 @@ async fn delete_offsets(cluster: &Cluster, options: &Options, out: &mut dyn Writ
     Ok(text::print_deleted_offsets(&rows, out)?)
 }
 
-async fn reset(cluster: &Cluster, options: &Options, streams: &mut Streams<'_>) -> Result<(), Trouble> {
+async fn reset(cluster: &Cluster, options: &Options, streams: &mut Streams<'_>) -> Result<(), ActionError> {
     let group = options.value("group")?.unwrap_or_default().to_owned();
     // An offset that is none is told before anybody is asked.
     options.number::<i64>("to-offset")?;
-    let end = |message: String| Trouble::Stop(Stop::Failure(message));
+    let end = |message: String| ActionError::Stop(Stop::Failure(message));
     let state = match share::describe(cluster, &group).await {
         Ok(described) if !described.is_inactive() => return Err(end(format!("Share group '{group}' is not empty."))),
         Ok(described) => described.state,
@@ -412,7 +409,7 @@ async fn moves(
     options: &Options,
     group: &str,
     streams: &mut Streams<'_>,
-) -> Result<Vec<Move>, Trouble> {
+) -> Result<Vec<Move>, ActionError> {
     let words: Vec<TopicWord> = topic_words(&options.values("topic")).map_err(misused)?;
     let scope = if options.has("topic") { Scope::Topics(words) } else { Scope::Committed };
     let to = match target(options, group) {
@@ -430,7 +427,7 @@ async fn moves(
             Failure::of("org.apache.kafka.common.errors.UnknownTopicOrPartitionException", message).into()
         }
         OpsError::Client(ClientError::Refused { .. }) => Failure::of_error(&error, "describeTopics").into(),
-        other => Trouble::from(Failure::of_error(&other, "listShareGroupOffsets")),
+        other => ActionError::from(Failure::of_error(&other, "listShareGroupOffsets")),
     })?;
     tell_notes(&moves, &to, streams)?;
     Ok(moves)

@@ -2,6 +2,7 @@
 //!
 //! Options and rules are here; what each action does and prints is in `streams_groups_act`.
 
+use crate::kafka::action_error::ActionError;
 use crate::kafka::cluster::block_on;
 use crate::kafka::grammar::jopt::{Opt, Options, Type, parse};
 use crate::kafka::grammar::options;
@@ -9,7 +10,6 @@ use crate::kafka::grammar::usage::{HELP, Stop, Streams, VERSION, forbid, help_or
 use crate::kafka::groups::options as of_groups;
 use crate::kafka::groups::resets::{TARGETS, at_most_one};
 use crate::kafka::groups::streams_act::act;
-use crate::kafka::groups::trouble::Trouble;
 use crate::kafka::tool::{Grammar, Tool};
 
 /// `kafka-streams-groups`.
@@ -85,9 +85,6 @@ const ABOUT: &str = "This tool helps to list, describe, delete and manage the of
 const ACTIONS: [&str; 5] = ["list", "describe", "reset-offsets", "delete", "delete-offsets"];
 
 /// Runs the tool.
-///
-/// # Errors
-/// How it stopped.
 pub fn run(args: &[String], streams: &mut Streams<'_>) -> Result<(), Stop> {
     // Without options there is no table that could be shown.
     let options = parse(OPTIONS, args).map_err(|error| Stop::Failure(error.to_string()))?;
@@ -95,8 +92,8 @@ pub fn run(args: &[String], streams: &mut Streams<'_>) -> Result<(), Stop> {
     check(&options)?;
     match block_on(async { Ok(act(&options, streams).await) })? {
         Ok(()) => Ok(()),
-        Err(Trouble::Stop(stop)) => Err(stop),
-        Err(Trouble::Failed(failure)) => {
+        Err(ActionError::Stop(stop)) => Err(stop),
+        Err(ActionError::Failed(failure)) => {
             writeln!(streams.out, "\nError: Executing streams group command failed due to {}", failure.message)?;
             streams.out.flush()?;
             Err(Stop::Failure(failure.to_string()))

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use serde_json::json;
 
+use crate::kafka::action_error::{ActionError, EXECUTION, RUNTIME, misused};
 use crate::kafka::answer;
 use crate::kafka::cluster::{Failure, connect};
 use crate::kafka::grammar::jopt::{OptionError, Options};
@@ -14,7 +15,6 @@ use crate::kafka::groups::offset_deletion;
 use crate::kafka::groups::resets::{Moved, NoTarget, carry_out, export, in_order, no_target, target, tell_active};
 use crate::kafka::groups::streams_text as text;
 use crate::kafka::groups::streams_topology;
-use crate::kafka::groups::trouble::{EXECUTION, RUNTIME, Trouble, misused};
 use crate::kafka::java::{hash_map_order, partition_map_order};
 use logbus_client::{At, ClientError, Cluster};
 use logbus_model::ErrorCode;
@@ -29,24 +29,24 @@ fn execution(error: &OpsError, call: &str) -> Failure {
 }
 
 /// The same, wrapped once more.
-fn runtime(error: &OpsError, call: &str) -> Trouble {
+fn runtime(error: &OpsError, call: &str) -> ActionError {
     execution(error, call).inside(RUNTIME).into()
 }
 
 /// An option that makes no sense: this tool shows its table then.
-fn misspelt(error: OptionError) -> Trouble {
-    Trouble::Stop(Stop::usage_option(error))
+fn misspelt(error: OptionError) -> ActionError {
+    ActionError::Stop(Stop::usage_option(error))
 }
 
 /// Does what the options ask for.
-pub(in crate::kafka) async fn act(options: &Options, out: &mut Streams<'_>) -> Result<(), Trouble> {
+pub(in crate::kafka) async fn act(options: &Options, out: &mut Streams<'_>) -> Result<(), ActionError> {
     let timeout: i64 = options.number("timeout").map_err(misspelt)?.unwrap_or(30_000);
     // Read before anything is asked, whatever they are for.
     options.number::<i64>("to-offset").map_err(misspelt)?;
     options.number::<i64>("shift-by").map_err(misspelt)?;
     let cluster = connect(options).map_err(|failure| match failure.exception.as_str() {
         "java.nio.file.NoSuchFileException" | "java.io.IOException" => failure.inside(RUNTIME).into(),
-        _ => Trouble::Failed(failure),
+        _ => ActionError::Failed(failure),
     })?;
     let mut config = cluster.config().clone();
     config.set_timeout(Duration::from_millis(u64::try_from(timeout).unwrap_or_default()));
@@ -75,7 +75,7 @@ async fn listed(cluster: &Cluster, states: &[String]) -> Result<Vec<ListedGroup>
     Ok(all)
 }
 
-async fn list(cluster: &Cluster, options: &Options, out: &mut Streams<'_>) -> Result<(), Trouble> {
+async fn list(cluster: &Cluster, options: &Options, out: &mut Streams<'_>) -> Result<(), ActionError> {
     if !options.has("state") {
         let groups = listed(cluster, &[]).await.map_err(|e| runtime(&e, "findAllBrokers"))?;
         answer::rows("groups", &groups);
@@ -88,13 +88,13 @@ async fn list(cluster: &Cluster, options: &Options, out: &mut Streams<'_>) -> Re
         Some(words) => text::states(words).map_err(misused)?,
         None => Vec::new(),
     };
-    let groups = listed(cluster, &states).await.map_err(|e| Trouble::Failed(execution(&e, "findAllBrokers")))?;
+    let groups = listed(cluster, &states).await.map_err(|e| ActionError::Failed(execution(&e, "findAllBrokers")))?;
     answer::rows("groups", &groups);
     Ok(text::print_list(&groups, out.out)?)
 }
 
 /// Names that `--group` gives, or all streams groups.
-async fn chosen(cluster: &Cluster, options: &Options) -> Result<Vec<String>, Trouble> {
+async fn chosen(cluster: &Cluster, options: &Options) -> Result<Vec<String>, ActionError> {
     if options.has("all-groups") {
         let all = listed(cluster, &[]).await.map_err(|e| runtime(&e, "findAllBrokers"))?;
         return Ok(all.into_iter().map(|group| group.group).collect());
@@ -102,7 +102,7 @@ async fn chosen(cluster: &Cluster, options: &Options) -> Result<Vec<String>, Tro
     Ok(options.values("group").into_iter().map(str::to_owned).collect())
 }
 
-async fn describe(cluster: &Cluster, options: &Options, out: &mut Streams<'_>) -> Result<(), Trouble> {
+async fn describe(cluster: &Cluster, options: &Options, out: &mut Streams<'_>) -> Result<(), ActionError> {
     let verbose = options.has("verbose");
     let names = chosen(cluster, options).await?;
     if options.has("topology") {
@@ -112,7 +112,7 @@ async fn describe(cluster: &Cluster, options: &Options, out: &mut Streams<'_>) -
     answer::of(DESCRIBED);
     for name in names {
         let group = streams::describe(cluster, &name).await;
-        let group = group.map_err(|e| Trouble::Failed(execution(&e.into(), "describeStreamsGroups")))?;
+        let group = group.map_err(|e| ActionError::Failed(execution(&e.into(), "describeStreamsGroups")))?;
         if group.state == "Dead" {
             answer::missing(format!("Streams group '{name}' does not exist."));
         } else if options.has("members") || options.has("state") {
@@ -125,7 +125,7 @@ async fn describe(cluster: &Cluster, options: &Options, out: &mut Streams<'_>) -
         } else {
             let mut rows = streams::offsets(cluster, &group).await.map_err(|error| match error {
                 OpsError::Invalid(message) => misused(message),
-                other => Trouble::Failed(execution(&other, "listOffsets")),
+                other => ActionError::Failed(execution(&other, "listOffsets")),
             })?;
             partition_order(&mut rows, |row| (row.topic.clone(), row.partition));
             if group.state != "Dead" {
@@ -137,11 +137,11 @@ async fn describe(cluster: &Cluster, options: &Options, out: &mut Streams<'_>) -
     Ok(())
 }
 
-async fn describe_topologies(cluster: &Cluster, names: &[String], out: &mut Streams<'_>) -> Result<(), Trouble> {
+async fn describe_topologies(cluster: &Cluster, names: &[String], out: &mut Streams<'_>) -> Result<(), ActionError> {
     let mut is_whole = true;
     for name in names {
         let found = streams::topology(cluster, name).await;
-        let found = found.map_err(|e| Trouble::Failed(execution(&e.into(), "describeStreamsGroups")))?;
+        let found = found.map_err(|e| ActionError::Failed(execution(&e.into(), "describeStreamsGroups")))?;
         let why = match found {
             Topology::Known(topology) => {
                 let text = streams_topology::text(&topology);
@@ -161,7 +161,7 @@ async fn describe_topologies(cluster: &Cluster, names: &[String], out: &mut Stre
         writeln!(out.out, "\nError: {why}")?;
         is_whole = false;
     }
-    if is_whole { Ok(()) } else { Err(Trouble::Stop(Stop::Exit(1))) }
+    if is_whole { Ok(()) } else { Err(ActionError::Stop(Stop::Exit(1))) }
 }
 
 /// Puts rows into the order of Java's map of partitions.
@@ -171,7 +171,7 @@ fn partition_order<T>(rows: &mut Vec<T>, at: impl Fn(&T) -> At) {
     rows.extend(keyed.into_iter().map(|(_, row)| row));
 }
 
-async fn reset(cluster: &Cluster, options: &Options, out: &mut Streams<'_>) -> Result<(), Trouble> {
+async fn reset(cluster: &Cluster, options: &Options, out: &mut Streams<'_>) -> Result<(), ActionError> {
     let mut names = chosen(cluster, options).await?;
     names.sort_unstable();
     names.dedup();
@@ -211,7 +211,7 @@ async fn reset_group(
     name: &str,
     group: &Result<StreamsGroup, ClientError>,
     out: &mut Streams<'_>,
-) -> Result<Vec<(At, i64)>, Trouble> {
+) -> Result<Vec<(At, i64)>, ActionError> {
     let scope = match scope(cluster, options, name, group, out).await? {
         Some(scope) => scope,
         None if options.has("from-file") => Scope::Committed,
@@ -241,7 +241,7 @@ async fn scope(
     name: &str,
     group: &Result<StreamsGroup, ClientError>,
     out: &mut Streams<'_>,
-) -> Result<Option<Scope>, Trouble> {
+) -> Result<Option<Scope>, ActionError> {
     let each = |partitions: Vec<At>| {
         let mut topics: BTreeMap<String, Vec<i32>> = BTreeMap::new();
         for (topic, partition) in partitions {
@@ -263,7 +263,7 @@ async fn scope(
     let mut missing: Vec<String> = Vec::new();
     for (topic, partitions) in words {
         let known = cluster.topic(&topic, true).await.map_err(|error| match partitions {
-            None => Trouble::Failed(Failure::of_error(&error.into(), "describeTopics")),
+            None => ActionError::Failed(Failure::of_error(&error.into(), "describeTopics")),
             // These are looked up elsewhere, where what goes wrong is wrapped.
             Some(_) => runtime(&error.into(), "describeTopics"),
         })?;
@@ -279,7 +279,7 @@ async fn scope(
     if !missing.is_empty() {
         let text = format!("The partitions \"{}\" do not exist", missing.join(","));
         let class = "org.apache.kafka.common.errors.UnknownTopicOrPartitionException";
-        return Err(Trouble::Failed(Failure::of(class, text)));
+        return Err(ActionError::Failed(Failure::of(class, text)));
     }
     let committed = match cluster.committed(name, None).await {
         Err(e) if e.code() == Some(ErrorCode::GroupIdNotFound) => BTreeMap::new(),
@@ -294,7 +294,7 @@ async fn scope(
 }
 
 /// The topics of the application's own; those with other names are told of, and left alone.
-fn internal_topics(group: &StreamsGroup, out: &mut Streams<'_>) -> Result<Vec<String>, Trouble> {
+fn internal_topics(group: &StreamsGroup, out: &mut Streams<'_>) -> Result<Vec<String>, ActionError> {
     let (own, others) = group.internal_topics();
     for topic in others {
         answer::missing(format!("{topic} is not named as a topic of the application's own, and is not deleted"));
@@ -312,7 +312,7 @@ async fn delete_internal_after_reset(
     options: &Options,
     group: &StreamsGroup,
     out: &mut Streams<'_>,
-) -> Result<(), Trouble> {
+) -> Result<(), ActionError> {
     let topics: Vec<String> = if options.has("delete-all-internal-topics") {
         internal_topics(group, out)?
     } else {
@@ -349,7 +349,7 @@ async fn delete_topics(cluster: &Cluster, names: &[String]) -> (Vec<String>, Opt
     }
 }
 
-async fn delete(cluster: &Cluster, options: &Options, out: &mut Streams<'_>) -> Result<(), Trouble> {
+async fn delete(cluster: &Cluster, options: &Options, out: &mut Streams<'_>) -> Result<(), ActionError> {
     let names = chosen(cluster, options).await?;
     let known = listed(cluster, &[]).await.map_err(|e| runtime(&e, "findAllBrokers"))?;
     let (mut gone, mut kept): (Vec<String>, Vec<(String, Failure)>) = (Vec::new(), Vec::new());
@@ -381,7 +381,7 @@ async fn delete(cluster: &Cluster, options: &Options, out: &mut Streams<'_>) -> 
     }
     if !wanted.is_empty() {
         let outcomes = groups::delete(cluster, &wanted).await;
-        for outcome in outcomes.map_err(|e| Trouble::Failed(Failure::of_error(&e, "deleteStreamsGroups")))? {
+        for outcome in outcomes.map_err(|e| ActionError::Failed(Failure::of_error(&e, "deleteStreamsGroups")))? {
             match outcome.result {
                 Ok(()) => gone.push(outcome.name),
                 Err(refusal) => kept.push((outcome.name, Failure::from(refusal))),
@@ -431,7 +431,7 @@ fn stands_in_the_way(name: &str, known: &[ListedGroup]) -> Option<Failure> {
     }
 }
 
-async fn delete_offsets(cluster: &Cluster, options: &Options, out: &mut Streams<'_>) -> Result<(), Trouble> {
+async fn delete_offsets(cluster: &Cluster, options: &Options, out: &mut Streams<'_>) -> Result<(), ActionError> {
     let name = options.value("group").map_err(misspelt)?.unwrap_or_default().to_owned();
     let unsaid = |e: ClientError, call: &str| runtime(&e.into(), call);
     let (wanted, results) = if options.has("all-input-topics") {
@@ -445,7 +445,7 @@ async fn delete_offsets(cluster: &Cluster, options: &Options, out: &mut Streams<
     };
     match offset_deletion::delete(cluster, &name, wanted, results, out.out).await? {
         Ok(()) => Ok(()),
-        Err(error) => Err(Trouble::Failed(execution(&error, "deleteStreamsGroupOffsets"))),
+        Err(error) => Err(ActionError::Failed(execution(&error, "deleteStreamsGroupOffsets"))),
     }
 }
 

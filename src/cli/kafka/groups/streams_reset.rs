@@ -5,9 +5,10 @@ use std::time::Duration;
 
 use serde_json::{Map, json};
 
+use crate::kafka::action_error::ActionError;
 use crate::kafka::answer;
 use crate::kafka::cluster::{Failure, block_on, client_config, load};
-use crate::kafka::grammar::jopt::{Opt, OptionError, Options, Type, parse};
+use crate::kafka::grammar::jopt::{Opt, Options, Type, parse};
 use crate::kafka::grammar::usage::{HELP, Stop, Streams, VERSION, forbid, help_or_version};
 use crate::kafka::groups::options as of_groups;
 use crate::kafka::java::datetime::parse_datetime;
@@ -87,9 +88,6 @@ const NULL: &str =
     "Cannot invoke \"java.lang.Long.longValue()\" because the return value of \"java.util.Map.get(Object)\" is null";
 
 /// Runs the tool.
-///
-/// # Errors
-/// How it stopped.
 pub fn run(args: &[String], streams: &mut Streams<'_>) -> Result<(), Stop> {
     let options = parse(OPTIONS, args).map_err(Stop::usage_option)?;
     if !["application-id", "help", "version"].into_iter().any(|name| options.has(name)) {
@@ -108,13 +106,13 @@ pub fn run(args: &[String], streams: &mut Streams<'_>) -> Result<(), Stop> {
     match ended {
         Ok(true) => Ok(()),
         Ok(false) => Err(Stop::Exit(1)),
-        Err(Trouble::Stop(stop)) => Err(stop),
-        Err(Trouble::Failed(failure)) => Err(Stop::Failure(format!("ERROR: {failure}"))),
+        Err(ActionError::Stop(stop)) => Err(stop),
+        Err(ActionError::Failed(failure)) => Err(Stop::Failure(format!("ERROR: {failure}"))),
     }
 }
 
 /// Reads the settings; what is wrong with them is told like any other failure.
-fn set_up<'a>(options: &'a Options, streams: &mut Streams<'_>) -> Result<Reset<'a>, Trouble> {
+fn set_up<'a>(options: &'a Options, streams: &mut Streams<'_>) -> Result<Reset<'a>, ActionError> {
     let file = match options.value("config-file")? {
         None => options.value("command-config")?,
         old => {
@@ -125,43 +123,25 @@ fn set_up<'a>(options: &'a Options, streams: &mut Streams<'_>) -> Result<Reset<'
             old
         }
     };
-    let properties = file.map_or_else(|| Ok(Properties::default()), load).map_err(Trouble::Failed)?;
+    let properties = file.map_or_else(|| Ok(Properties::default()), load).map_err(ActionError::Failed)?;
     let server = options.value("bootstrap-server")?.unwrap_or("localhost:9092");
-    let config = client_config(Some(server), &properties).map_err(Trouble::Failed)?;
+    let config = client_config(Some(server), &properties).map_err(ActionError::Failed)?;
     let application = options.value("application-id")?.unwrap_or_default();
     Ok(Reset { cluster: Cluster::new(config), properties, options, application })
 }
 
-/// How the tool ends when it does not end well.
-enum Trouble {
-    Failed(Failure),
-    Stop(Stop),
-}
-
-impl From<std::io::Error> for Trouble {
-    fn from(error: std::io::Error) -> Trouble {
-        Trouble::Stop(Stop::Io(error))
-    }
-}
-
-impl From<OptionError> for Trouble {
-    fn from(error: OptionError) -> Trouble {
-        failed(&format!("joptsimple.{}", error.exception()), error.to_string())
-    }
-}
-
-fn failed(class: &str, message: impl Into<String>) -> Trouble {
-    Trouble::Failed(Failure::of(class, message))
+fn failed(class: &str, message: impl Into<String>) -> ActionError {
+    ActionError::Failed(Failure::of(class, message))
 }
 
 /// A failure that Java's futures hand over inside an exception of their own.
-fn execution(error: &OpsError, call: &str) -> Trouble {
+fn execution(error: &OpsError, call: &str) -> ActionError {
     failed("java.util.concurrent.ExecutionException", Failure::of_error(error, call).to_string())
 }
 
 /// A failure of the Java consumer, which wraps none.
-fn plain(error: &OpsError) -> Trouble {
-    Trouble::Failed(Failure::of_error(error, "consumer"))
+fn plain(error: &OpsError) -> ActionError {
+    ActionError::Failed(Failure::of_error(error, "consumer"))
 }
 
 struct Reset<'a> {
@@ -178,7 +158,7 @@ impl Reset<'_> {
     }
 
     /// Whether all topics were there.
-    async fn run(&self, streams: &mut Streams<'_>) -> Result<bool, Trouble> {
+    async fn run(&self, streams: &mut Streams<'_>) -> Result<bool, ActionError> {
         self.put_members_out(streams).await?;
         let metadata = self.cluster.metadata(Topics::All).await.map_err(|e| execution(&e.into(), "listTopics"))?;
         let known = metadata.topics.into_values().filter(|topic| topic.error.is_ok() && !topic.internal);
@@ -200,7 +180,7 @@ impl Reset<'_> {
         if self.options.has("dry-run") { format!("{name} (dry run)") } else { name.to_owned() }
     }
 
-    async fn put_members_out(&self, streams: &mut Streams<'_>) -> Result<(), Trouble> {
+    async fn put_members_out(&self, streams: &mut Streams<'_>) -> Result<(), ActionError> {
         let mut config = self.cluster.config().clone();
         config.set_timeout(Duration::from_secs(10));
         let hasty = Cluster::new(config);
@@ -221,7 +201,7 @@ impl Reset<'_> {
         Ok(())
     }
 
-    async fn move_positions(&self, all: &[String], streams: &mut Streams<'_>) -> Result<bool, Trouble> {
+    async fn move_positions(&self, all: &[String], streams: &mut Streams<'_>) -> Result<bool, ActionError> {
         let input = self.list("input-topics");
         if self.options.has("intermediate-topics") {
             writeln!(
@@ -282,7 +262,7 @@ impl Reset<'_> {
         &self,
         partitions: &[At],
         streams: &mut Streams<'_>,
-    ) -> Result<BTreeMap<At, i64>, Trouble> {
+    ) -> Result<BTreeMap<At, i64>, ActionError> {
         if partitions.is_empty() {
             return Ok(BTreeMap::new());
         }
@@ -293,7 +273,7 @@ impl Reset<'_> {
         )?;
         let positions = match self.targets(partitions, streams).await {
             // Told before the error itself.
-            Err(Trouble::Failed(failure))
+            Err(ActionError::Failed(failure))
                 if matches!(
                     failure.exception.as_str(),
                     "java.text.ParseException" | "java.nio.file.NoSuchFileException"
@@ -301,7 +281,7 @@ impl Reset<'_> {
             {
                 streams.out.flush()?;
                 writeln!(streams.err, "ERROR: Resetting offsets failed.")?;
-                return Err(Trouble::Failed(failure));
+                return Err(ActionError::Failed(failure));
             }
             other => other?,
         };
@@ -313,7 +293,7 @@ impl Reset<'_> {
     }
 
     /// Where the options send the partitions.
-    async fn targets(&self, partitions: &[At], streams: &mut Streams<'_>) -> Result<BTreeMap<At, i64>, Trouble> {
+    async fn targets(&self, partitions: &[At], streams: &mut Streams<'_>) -> Result<BTreeMap<At, i64>, ActionError> {
         let options = self.options;
         let ends = streams_reset::ends(&self.cluster, partitions).await.map_err(|e| plain(&e))?;
         let all = |to: fn(&(i64, i64)) -> i64| ends.iter().map(|(at, ends)| (at.clone(), to(ends))).collect();
@@ -384,7 +364,11 @@ impl Reset<'_> {
         Ok(all(|(start, _)| *start))
     }
 
-    async fn end_positions(&self, partitions: &[At], streams: &mut Streams<'_>) -> Result<BTreeMap<At, i64>, Trouble> {
+    async fn end_positions(
+        &self,
+        partitions: &[At],
+        streams: &mut Streams<'_>,
+    ) -> Result<BTreeMap<At, i64>, ActionError> {
         if partitions.is_empty() {
             return Ok(BTreeMap::new());
         }
@@ -400,7 +384,7 @@ impl Reset<'_> {
         Ok(ends.into_iter().map(|(at, (_, end))| (at, end)).collect())
     }
 
-    async fn delete_internal_topics(&self, all: &[String], streams: &mut Streams<'_>) -> Result<(), Trouble> {
+    async fn delete_internal_topics(&self, all: &[String], streams: &mut Streams<'_>) -> Result<(), ActionError> {
         let (input, intermediate) = (self.list("input-topics"), self.list("intermediate-topics"));
         let is_own = |topic: &&String| {
             !input.contains(topic) && !intermediate.contains(topic) && is_internal_topic(topic, self.application)
@@ -421,7 +405,7 @@ impl Reset<'_> {
         }
         if !self.options.has("dry-run") && !which.is_empty() {
             let outcomes = topics::delete(&self.cluster, &which).await;
-            let outcomes = outcomes.map_err(|e| Trouble::Failed(Failure::of_error(&e, "deleteTopics")))?;
+            let outcomes = outcomes.map_err(|e| ActionError::Failed(Failure::of_error(&e, "deleteTopics")))?;
             for outcome in &outcomes {
                 let why = outcome.result.as_ref().map_err(|refusal| refusal.text());
                 answer::outcome("delete", "topic", &outcome.name, why.map(|_| ()));
@@ -447,7 +431,7 @@ fn within(
     partitions: &[At],
     ends: &Ends,
     streams: &mut Streams<'_>,
-) -> Result<BTreeMap<At, i64>, Trouble> {
+) -> Result<BTreeMap<At, i64>, ActionError> {
     let null = || failed("java.lang.NullPointerException", NULL);
     partition_map_order_sized(&mut wishes, |(at, _)| at);
     let mut positions = BTreeMap::new();
@@ -471,7 +455,7 @@ fn within(
 }
 
 /// Reads `topic,partition,offset` lines.
-fn plan(file: &str) -> Result<Vec<(At, i64)>, Trouble> {
+fn plan(file: &str) -> Result<Vec<(At, i64)>, ActionError> {
     let text = read_text(file).map_err(|error| match how_to_save(&error) {
         Some(_) => failed("java.io.IOException", format!("{file}: {}", reason(&error))),
         None => failed("java.nio.file.NoSuchFileException", file),
@@ -537,8 +521,8 @@ mod tests {
         let done = within(wishes, &[at(0), at(1)], &ends, &mut Streams { out: &mut out, err: &mut err });
         match done {
             Ok(positions) => Ok((positions.into_values().collect(), String::from_utf8(out).unwrap())),
-            Err(Trouble::Failed(failure)) => Err(failure.to_string()),
-            Err(Trouble::Stop(stop)) => panic!("{stop:?}"),
+            Err(ActionError::Failed(failure)) => Err(failure.to_string()),
+            Err(ActionError::Stop(stop)) => panic!("{stop:?}"),
         }
     }
 
@@ -563,8 +547,8 @@ mod tests {
             let mut file = tempfile::NamedTempFile::new().unwrap();
             file.write_all(text.as_bytes()).unwrap();
             plan(&file.path().display().to_string()).map_err(|trouble| match trouble {
-                Trouble::Failed(failure) => failure.to_string(),
-                Trouble::Stop(stop) => panic!("{stop:?}"),
+                ActionError::Failed(failure) => failure.to_string(),
+                ActionError::Stop(stop) => panic!("{stop:?}"),
             })
         };
         assert_eq!(read("a,0,5\na,1,7\n").unwrap(), [(("a".to_owned(), 0), 5), (("a".to_owned(), 1), 7)]);

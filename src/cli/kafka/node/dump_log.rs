@@ -74,9 +74,6 @@ pub const OPTIONS: &[Opt] = &[
 const ABOUT: &str = "This tool helps to parse a log file and dump its contents to the console, useful for debugging a seemingly corrupt log segment.";
 
 /// Runs the tool.
-///
-/// # Errors
-/// How it stopped.
 pub fn run(args: &[String], streams: &mut Streams<'_>) -> Result<(), Stop> {
     let options = parse(OPTIONS, args).map_err(Stop::uncaught_option)?;
     help_or_version(&options, args.is_empty(), ABOUT, streams)?;
@@ -87,9 +84,6 @@ pub fn run(args: &[String], streams: &mut Streams<'_>) -> Result<(), Stop> {
 
 /// Dumps files one after another, of logs only what goes by `filter` (Kafka's tool has none), and then says what was
 /// found wrong. `progress` hears how far into a log it is.
-///
-/// # Errors
-/// How it stopped.
 pub fn dump_files<'a>(
     files: impl Iterator<Item = &'a str>,
     options: &Options,

@@ -48,9 +48,6 @@ pub(in crate::kafka) const PARSER: Parser = Parser {
 };
 
 /// Runs the tool.
-///
-/// # Errors
-/// How it stopped.
 pub fn run(args: &[String], streams: &mut Streams<'_>) -> Result<(), Stop> {
     let (file, command) = match parse(args) {
         Ok(parsed) => parsed,

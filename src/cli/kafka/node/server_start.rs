@@ -33,9 +33,6 @@ pub const OPTIONS: &[Opt] = &[
 const SCRIPT: &str = "kafka-server-start";
 
 /// Runs the tool: the process becomes the broker, or starts one and leaves it.
-///
-/// # Errors
-/// How it stopped.
 pub fn run(args: &[String], streams: &mut Streams<'_>) -> Result<(), Stop> {
     match args.split_first() {
         None => {

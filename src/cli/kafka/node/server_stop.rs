@@ -19,9 +19,6 @@ pub(in crate::kafka) const TOOL: Tool = Tool {
 };
 
 /// Runs the tool.
-///
-/// # Errors
-/// How it stopped.
 pub fn run(args: &[String], streams: &mut Streams<'_>) -> Result<(), Stop> {
     let name = std::env::var("SIGNAL").ok().filter(|name| !name.is_empty()).unwrap_or_else(|| "TERM".to_owned());
     let asked = Asked::read(args);

@@ -140,9 +140,6 @@ pub(in crate::kafka) const COMMANDS: Commands = Commands {
 };
 
 /// Runs the tool.
-///
-/// # Errors
-/// How it stopped.
 pub fn run(args: &[String], streams: &mut Streams<'_>) -> Result<(), Stop> {
     let line = match COMMANDS.parse(&expanded(args)?) {
         Ok(line) => line,

@@ -34,9 +34,6 @@ pub(in crate::kafka) const TOOL: Tool = Tool {
 const PAGE: i32 = 2_000;
 
 /// Runs the tool.
-///
-/// # Errors
-/// How it stopped.
 pub fn run(args: &[String], streams: &mut Streams<'_>) -> Result<(), Stop> {
     let Some((address, command)) = address_and_command(args) else {
         let usage = "USAGE: zookeeper-shell.sh zookeeper_host:port[/path] [-zk-tls-config-file file] [args...]";

@@ -55,9 +55,6 @@ pub const OPTIONS: &[Opt] = &[
 ];
 
 /// Runs the tool.
-///
-/// # Errors
-/// How it stopped.
 pub fn run(args: &[String], streams: &mut Streams<'_>) -> Result<(), Stop> {
     if args.is_empty() {
         return Err(Stop::Usage(ABOUT.to_owned()));

@@ -50,9 +50,6 @@ pub const OPTIONS: &[Opt] = &[
 ];
 
 /// Runs the tool.
-///
-/// # Errors
-/// How it stopped.
 pub fn run(args: &[String], streams: &mut Streams<'_>) -> Result<(), Stop> {
     let about = "This tool asks the controller for new leaders of partitions: preferred replicas, or unclean ones.";
     let said = |error: OptionError| Stop::Failure(error.to_string());

@@ -11,7 +11,7 @@ use crate::kafka::grammar::usage::{HELP, Stop, Streams, VERSION, help_or_version
 use crate::kafka::java::{hash_map_order, partition_map_order};
 use crate::kafka::tool::{Grammar, Tool};
 use logbus_client::Topics;
-use logbus_ops::log_dirs::{self, LogDir};
+use logbus_ops::log_dirs::{self, LogDirDescription};
 
 /// `kafka-log-dirs`.
 pub(in crate::kafka) const TOOL: Tool = Tool {
@@ -47,9 +47,6 @@ pub const OPTIONS: &[Opt] = &[
 ];
 
 /// Runs the tool.
-///
-/// # Errors
-/// How it stopped.
 pub fn run(args: &[String], streams: &mut Streams<'_>) -> Result<(), Stop> {
     let about = "This tool helps to query log directory usage on the specified brokers.";
     let options = parse(OPTIONS, args).map_err(Stop::usage_option)?;
@@ -92,7 +89,7 @@ pub fn run(args: &[String], streams: &mut Streams<'_>) -> Result<(), Stop> {
 }
 
 /// Tells what was found, as the native command has it; a topic that is nowhere is missed.
-fn tell(brokers: &BTreeMap<i32, Vec<LogDir>>, topics: &[String]) {
+fn tell(brokers: &BTreeMap<i32, Vec<LogDirDescription>>, topics: &[String]) {
     answer::of("log-dirs");
     for (id, dir) in brokers.iter().flat_map(|(id, dirs)| dirs.iter().map(move |dir| (id, dir))) {
         let meant = |topic: &String| topics.is_empty() || topics.contains(topic);
@@ -138,9 +135,9 @@ fn comma(ids: &[i32]) -> String {
 }
 
 /// The line of JSON, its keys and lists in the order in which Java's maps yield them.
-fn document(brokers: BTreeMap<i32, Vec<LogDir>>, topics: &[String]) -> Value {
+fn document(brokers: BTreeMap<i32, Vec<LogDirDescription>>, topics: &[String]) -> Value {
     let shown = |topic: &String| topics.is_empty() || topics.contains(topic);
-    let directory = |dir: LogDir| {
+    let directory = |dir: LogDirDescription| {
         let mut replicas: Vec<((String, i32), log_dirs::Replica)> =
             dir.replicas.into_iter().map(|replica| ((replica.topic.clone(), replica.partition), replica)).collect();
         partition_map_order(&mut replicas, |(at, _)| at);
@@ -184,7 +181,7 @@ mod tests {
             is_future: false,
             is_uncleanable: false,
         };
-        let dir = LogDir {
+        let dir = LogDirDescription {
             path: "/d".into(),
             error: ErrorCode::None,
             total_bytes: None,

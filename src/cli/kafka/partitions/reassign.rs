@@ -104,7 +104,7 @@ const ACTIONS: [&str; 5] = ["generate", "execute", "verify", "cancel", "list"];
 const MOVE_AGAIN: Duration = Duration::from_millis(100);
 
 /// How the tool's work ended before its end.
-enum Trouble {
+enum ReassignError {
     Stop(Stop),
     /// `TerseException`: the message alone.
     Terse(String),
@@ -112,24 +112,24 @@ enum Trouble {
     Thrown(Failure, Vec<Failure>),
 }
 
-impl From<std::io::Error> for Trouble {
-    fn from(error: std::io::Error) -> Trouble {
-        Trouble::Stop(Stop::Io(error))
+impl From<std::io::Error> for ReassignError {
+    fn from(error: std::io::Error) -> ReassignError {
+        ReassignError::Stop(Stop::Io(error))
     }
 }
 
-impl From<Failure> for Trouble {
-    fn from(failure: Failure) -> Trouble {
-        Trouble::Thrown(failure, Vec::new())
+impl From<Failure> for ReassignError {
+    fn from(failure: Failure) -> ReassignError {
+        ReassignError::Thrown(failure, Vec::new())
     }
 }
 
-impl From<OptionError> for Trouble {
-    fn from(error: OptionError) -> Trouble {
+impl From<OptionError> for ReassignError {
+    fn from(error: OptionError) -> ReassignError {
         let failure = Failure::of(&format!("joptsimple.{}", error.exception()), error.to_string());
         let OptionError::Conversion { value, .. } = error else { return failure.into() };
         let number = Failure::of("java.lang.NumberFormatException", format!("For input string: \"{value}\""));
-        Trouble::Thrown(
+        ReassignError::Thrown(
             failure,
             vec![Failure::of("joptsimple.internal.ReflectionException", number.to_string()), number],
         )
@@ -137,18 +137,15 @@ impl From<OptionError> for Trouble {
 }
 
 /// The exception out of a future, with what the call is named in timeouts.
-fn future(call: &'static str) -> impl Fn(OpsError) -> Trouble {
+fn future(call: &'static str) -> impl Fn(OpsError) -> ReassignError {
     move |error| nested(Failure::of_error(&error, call))
 }
 
-fn nested(cause: Failure) -> Trouble {
-    Trouble::Thrown(Failure::of("java.util.concurrent.ExecutionException", cause.to_string()), vec![cause])
+fn nested(cause: Failure) -> ReassignError {
+    ReassignError::Thrown(Failure::of("java.util.concurrent.ExecutionException", cause.to_string()), vec![cause])
 }
 
 /// Runs the tool.
-///
-/// # Errors
-/// How it stopped.
 pub fn run(args: &[String], streams: &mut Streams<'_>) -> Result<(), Stop> {
     let options = parse(OPTIONS, args).map_err(Stop::uncaught_option)?;
     help_or_version(&options, args.is_empty(), ABOUT, streams)?;
@@ -156,13 +153,13 @@ pub fn run(args: &[String], streams: &mut Streams<'_>) -> Result<(), Stop> {
     let done = block_on(async { Ok(act(action, &options, streams).await) })?;
     let said = match done {
         Ok(()) => return Ok(()),
-        Err(Trouble::Stop(stop)) => return Err(stop),
-        Err(Trouble::Terse(message)) => {
+        Err(ReassignError::Stop(stop)) => return Err(stop),
+        Err(ReassignError::Terse(message)) => {
             answer::missing(&message);
             format!("{message}\n")
         }
         // Java's trace follows, and ends with an empty line; its first line and its cause are kept.
-        Err(Trouble::Thrown(failure, causes)) => {
+        Err(ReassignError::Thrown(failure, causes)) => {
             let cause: String = causes.iter().map(|cause| format!("Caused by: {cause}\n")).collect();
             format!("Error: {}\n{failure}\n{cause}\n", failure.message)
         }
@@ -227,7 +224,7 @@ struct Site {
     by_controller: bool,
 }
 
-async fn act(action: &str, options: &Options, streams: &mut Streams<'_>) -> Result<(), Trouble> {
+async fn act(action: &str, options: &Options, streams: &mut Streams<'_>) -> Result<(), ReassignError> {
     let site = connect(options).await?;
     let cluster = &site.cluster;
     match action {
@@ -258,7 +255,7 @@ async fn act(action: &str, options: &Options, streams: &mut Streams<'_>) -> Resu
     }
 }
 
-async fn connect(options: &Options) -> Result<Site, Trouble> {
+async fn connect(options: &Options) -> Result<Site, ReassignError> {
     const CLIENT_ID: &str = "reassign-partitions-tool";
     let mut properties = match options.value("command-config")? {
         Some(path) => cluster::load(path)?,
@@ -270,7 +267,7 @@ async fn connect(options: &Options) -> Result<Site, Trouble> {
     let by_controller = options.has("bootstrap-controller");
     let list = options.value(if by_controller { "bootstrap-controller" } else { "bootstrap-server" })?;
     let invalid =
-        |error: ClientError| Trouble::from(Failure::of_settings(&error, "Failed to create new KafkaAdminClient"));
+        |error: ClientError| ReassignError::from(Failure::of_settings(&error, "Failed to create new KafkaAdminClient"));
     let mut config = resolved(list, &properties).map_err(invalid)?;
     if by_controller {
         // Any controller tells which is active; the rest is asked of that one.
@@ -285,24 +282,24 @@ async fn connect(options: &Options) -> Result<Site, Trouble> {
     Ok(Site { cluster: Cluster::new(config), by_controller })
 }
 
-fn read(path: &str) -> Result<String, Trouble> {
+fn read(path: &str) -> Result<String, ReassignError> {
     match read_text(path) {
         Ok(text) => Ok(text),
         Err(e) if e.kind() == std::io::ErrorKind::NotFound => {
             let failure = Failure::of("java.io.IOException", format!("Unable to read file {path}"));
-            Err(Trouble::Thrown(failure, vec![Failure::of("java.nio.file.NoSuchFileException", path)]))
+            Err(ReassignError::Thrown(failure, vec![Failure::of("java.nio.file.NoSuchFileException", path)]))
         }
         Err(e) => Err(Failure::of("java.io.IOException", format!("{path}: {}", reason(&e))).into()),
     }
 }
 
-fn plan(options: &Options) -> Result<Vec<Entry>, Trouble> {
+fn plan(options: &Options) -> Result<Vec<Entry>, ReassignError> {
     let path = options.value("reassignment-json-file")?.unwrap_or_default();
     Ok(file::parse(&read(path)?).map_err(|error| text::of_plan(&error))?)
 }
 
 /// The replicas of whole topics as they are. Which topic is missing is told in the tool's own words.
-async fn assignments(cluster: &Cluster, topics: &[String]) -> Result<BTreeMap<At, Vec<i32>>, Trouble> {
+async fn assignments(cluster: &Cluster, topics: &[String]) -> Result<BTreeMap<At, Vec<i32>>, ReassignError> {
     let metadata = cluster.metadata(Topics::Named(topics)).await.map_err(OpsError::from);
     let metadata = metadata.map_err(future("describeTopics"))?;
     let mut found = BTreeMap::new();
@@ -320,7 +317,7 @@ async fn assignments(cluster: &Cluster, topics: &[String]) -> Result<BTreeMap<At
 }
 
 /// The log directories of replicas on brokers that are there.
-async fn log_dirs(cluster: &Cluster, replicas: &BTreeMap<At, Vec<i32>>) -> Result<LogDirs, Trouble> {
+async fn log_dirs(cluster: &Cluster, replicas: &BTreeMap<At, Vec<i32>>) -> Result<LogDirs, ReassignError> {
     let metadata = cluster.metadata(Topics::None).await.map_err(OpsError::from).map_err(future("describeCluster"))?;
     let all = replicas.iter().flat_map(|(at, ids)| ids.iter().map(move |id| (at.clone(), *id)));
     let here: BTreeSet<(At, i32)> = all.filter(|(_, id)| metadata.brokers.contains_key(id)).collect();
@@ -333,7 +330,7 @@ async fn verify(
     entries: &[Entry],
     preserve_throttles: bool,
     streams: &mut Streams<'_>,
-) -> Result<(), Trouble> {
+) -> Result<(), ReassignError> {
     let cluster = &site.cluster;
     let moving = requests::moving(cluster, None).await.map_err(future("listPartitionReassignments"))?;
     let still: BTreeSet<&String> = entries.iter().filter(|e| !moving.contains_key(&e.at())).map(|e| &e.topic).collect();
@@ -390,7 +387,7 @@ async fn verify(
     Ok(())
 }
 
-async fn clear_throttles(site: &Site, entries: &[Entry], streams: &mut Streams<'_>) -> Result<(), Trouble> {
+async fn clear_throttles(site: &Site, entries: &[Entry], streams: &mut Streams<'_>) -> Result<(), ReassignError> {
     let cluster = &site.cluster;
     let nodes: Vec<i32> = if site.by_controller {
         let request = DescribeClusterRequest { endpoint_type: 2, ..Default::default() };
@@ -425,7 +422,7 @@ async fn clear_throttles(site: &Site, entries: &[Entry], streams: &mut Streams<'
     })
 }
 
-async fn generate(cluster: &Cluster, options: &Options, streams: &mut Streams<'_>) -> Result<(), Trouble> {
+async fn generate(cluster: &Cluster, options: &Options, streams: &mut Streams<'_>) -> Result<(), ReassignError> {
     let topics_file = read(options.value("topics-to-move-json-file")?.unwrap_or_default())?;
     let brokers = broker_list(options.value("broker-list")?.unwrap_or_default())?;
     let topics = topics_of(&topics_file)?;
@@ -517,7 +514,7 @@ fn topics_of(json: &str) -> Result<Vec<String>, Failure> {
     Err(refuse(format!("List of topics to reassign contains duplicate entries: [{}]", twice.join(", "))))
 }
 
-async fn execute(cluster: &Cluster, options: &Options, streams: &mut Streams<'_>) -> Result<(), Trouble> {
+async fn execute(cluster: &Cluster, options: &Options, streams: &mut Streams<'_>) -> Result<(), ReassignError> {
     let path = options.value("reassignment-json-file")?.unwrap_or_default();
     let json = read(path)?;
     let between: i64 = options.number("throttle")?.unwrap_or(-1);
@@ -528,7 +525,7 @@ async fn execute(cluster: &Cluster, options: &Options, streams: &mut Streams<'_>
     let (wanted, dirs) = (file::replicas(&entries), file::log_dirs(&entries));
     let moving = requests::moving(cluster, None).await.map_err(future("listPartitionReassignments"))?;
     if !options.has("additional") && !moving.is_empty() {
-        return Err(Trouble::Terse(text::IN_THE_WAY.to_owned()));
+        return Err(ReassignError::Terse(text::IN_THE_WAY.to_owned()));
     }
     let metadata = cluster.metadata(Topics::None).await.map_err(OpsError::from).map_err(future("describeCluster"))?;
     let mut ids: Vec<i32> = wanted.values().flatten().copied().collect::<BTreeSet<_>>().into_iter().collect();
@@ -578,7 +575,7 @@ async fn execute(cluster: &Cluster, options: &Options, streams: &mut Streams<'_>
     }
     if !refused.is_empty() {
         let lines = refused.iter().map(|(at, refusal)| format!("\n{}: {}", name(at), refusal.text()));
-        return Err(Trouble::Terse(format!("Error reassigning partition(s):{}", lines.collect::<String>())));
+        return Err(ReassignError::Terse(format!("Error reassigning partition(s):{}", lines.collect::<String>())));
     }
     writeln!(
         streams.out,
@@ -595,7 +592,7 @@ async fn move_dirs(
     mut pending: LogDirs,
     timeout_ms: i64,
     streams: &mut Streams<'_>,
-) -> Result<(), Trouble> {
+) -> Result<(), ReassignError> {
     let deadline = Instant::now() + Duration::from_millis(u64::try_from(timeout_ms).unwrap_or(0));
     loop {
         let answers = requests::alter_log_dirs(cluster, &pending).await.map_err(future("alterReplicaLogDirs"))?;
@@ -606,7 +603,7 @@ async fn move_dirs(
                 ErrorCode::ReplicaNotAvailable => {}
                 other => {
                     let failure = refuse(format!("Failed to alter dir for {}", text::replica(&replica)));
-                    return Err(Trouble::Thrown(failure, vec![Failure::of_code(other, None)]));
+                    return Err(ReassignError::Thrown(failure, vec![Failure::of_code(other, None)]));
                 }
             }
         }
@@ -627,7 +624,7 @@ async fn move_dirs(
             let mut left: Vec<&(At, i32)> = pending.keys().collect();
             left.sort_by_key(|(at, id)| (*id, at));
             let left: Vec<String> = left.into_iter().map(text::replica).collect();
-            return Err(Trouble::Terse(format!(
+            return Err(ReassignError::Terse(format!(
                 "Timed out before log directory move{} could be started for: {}",
                 text::plural(left.len()),
                 left.join(",")
@@ -637,7 +634,7 @@ async fn move_dirs(
     }
 }
 
-async fn cancel(site: &Site, options: &Options, streams: &mut Streams<'_>) -> Result<(), Trouble> {
+async fn cancel(site: &Site, options: &Options, streams: &mut Streams<'_>) -> Result<(), ReassignError> {
     let cluster = &site.cluster;
     let json = read(options.value("reassignment-json-file")?.unwrap_or_default())?;
     let timeout: i64 = options.number("timeout")?.unwrap_or(10_000);
@@ -656,7 +653,7 @@ async fn cancel(site: &Site, options: &Options, streams: &mut Streams<'_>) -> Re
             let lines = refused.iter().map(|(at, refusal)| format!("\n{}: {}", name(at), refusal.text()));
             let lines: String = lines.collect();
             let many = text::plural(refused.len());
-            return Err(Trouble::Terse(format!("Error cancelling partition reassignment{many} for:{lines}")));
+            return Err(ReassignError::Terse(format!("Error cancelling partition reassignment{many} for:{lines}")));
         }
         active.keys().for_each(|at| answer::did("cancel", "partition", name(at)));
         let (many, names) = (text::plural(active.len()), text::names(active.keys()));

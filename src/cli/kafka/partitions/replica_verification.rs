@@ -47,9 +47,6 @@ pub const OPTIONS: &[Opt] = &[
 ];
 
 /// Runs the tool: until it is killed, or replicas have different offsets.
-///
-/// # Errors
-/// How it stopped.
 pub fn run(args: &[String], streams: &mut Streams<'_>) -> Result<(), Stop> {
     let notice = format!("This tool is deprecated and may be removed in a future major release. ({CLASS})");
     log4j("WARN", notice, streams.err)?;

@@ -5,6 +5,7 @@ use std::io::{self, Write};
 
 use serde_json::json;
 
+use crate::kafka::action_error::ActionError;
 use crate::kafka::answer;
 use crate::kafka::cluster::{Failure, STILL_UNRESOLVED, block_on, connect, vouch};
 use crate::kafka::grammar::jopt::{Opt, OptionError, Options, Type, parse};
@@ -108,9 +109,6 @@ const REPORTS: [(&str, PartitionProblem); 5] = [
 ];
 
 /// Runs the tool.
-///
-/// # Errors
-/// How it stopped.
 pub fn run(args: &[String], streams: &mut Streams<'_>) -> Result<(), Stop> {
     let thrown = |error: OptionError| Stop::Failure(error.to_string());
     let options = parse(OPTIONS, args).map_err(thrown)?;
@@ -135,8 +133,8 @@ pub fn run(args: &[String], streams: &mut Streams<'_>) -> Result<(), Stop> {
     })?;
     match done {
         Ok(()) => Ok(()),
-        Err(Trouble::Stop(stop)) => Err(stop),
-        Err(Trouble::Failed(failure)) => Err(failed(failure, streams)?),
+        Err(ActionError::Stop(stop)) => Err(stop),
+        Err(ActionError::Failed(failure)) => Err(failed(failure, streams)?),
     }
 }
 
@@ -208,35 +206,11 @@ fn check(options: &Options, streams: &mut Streams<'_>) -> Result<(), Stop> {
     only_with("exclude-internal", &["list", "describe"])
 }
 
-/// How an action ends when it does not end well.
-enum Trouble {
-    Failed(Failure),
-    Stop(Stop),
-}
-
-impl From<Failure> for Trouble {
-    fn from(failure: Failure) -> Trouble {
-        Trouble::Failed(failure)
-    }
-}
-
-impl From<OptionError> for Trouble {
-    fn from(error: OptionError) -> Trouble {
-        Trouble::Failed(Failure::of(&format!("joptsimple.{}", error.exception()), error.to_string()))
-    }
-}
-
-impl From<io::Error> for Trouble {
-    fn from(error: io::Error) -> Trouble {
-        Trouble::Stop(Stop::Io(error))
-    }
-}
-
 fn illegal(message: impl Into<String>) -> Failure {
     Failure::of("java.lang.IllegalArgumentException", message)
 }
 
-async fn act(cluster: &Cluster, options: &Options, streams: &mut Streams<'_>) -> Result<(), Trouble> {
+async fn act(cluster: &Cluster, options: &Options, streams: &mut Streams<'_>) -> Result<(), ActionError> {
     if options.has("create") {
         create(cluster, options, streams.out).await
     } else if options.has("alter") {
@@ -269,7 +243,7 @@ fn tell(action: &str, outcomes: &[Outcome]) {
 }
 
 /// What `--create` and `--alter` are told about a topic.
-fn wanted(options: &Options) -> Result<NewTopic, Trouble> {
+fn wanted(options: &Options) -> Result<NewTopic, ActionError> {
     let name = options.value("topic")?.unwrap_or_default().to_owned();
     let partitions = options.number::<i32>("partitions")?;
     let replication_factor = options.number::<i32>("replication-factor")?;
@@ -338,7 +312,7 @@ fn parse_configs(words: &[&str]) -> Result<Vec<(String, String)>, Failure> {
     Ok(configs)
 }
 
-async fn create(cluster: &Cluster, options: &Options, out: &mut dyn Write) -> Result<(), Trouble> {
+async fn create(cluster: &Cluster, options: &Options, out: &mut dyn Write) -> Result<(), ActionError> {
     let topic = wanted(options)?;
     if topic.name.contains(['.', '_']) {
         writeln!(
@@ -376,7 +350,7 @@ async fn create(cluster: &Cluster, options: &Options, out: &mut dyn Write) -> Re
     }
 }
 
-async fn alter(cluster: &Cluster, options: &Options) -> Result<(), Trouble> {
+async fn alter(cluster: &Cluster, options: &Options) -> Result<(), ActionError> {
     let wanted = wanted(options)?;
     let names = existing(cluster, options).await?;
     if names.is_empty() {
@@ -400,7 +374,7 @@ async fn alter(cluster: &Cluster, options: &Options) -> Result<(), Trouble> {
 }
 
 /// The topics that `--topic` matches, sorted; all of them without it.
-async fn matching(cluster: &Cluster, options: &Options) -> Result<Vec<String>, Trouble> {
+async fn matching(cluster: &Cluster, options: &Options) -> Result<Vec<String>, ActionError> {
     let metadata = cluster.metadata(Topics::All).await.map_err(|e| Failure::of_error(&e.into(), "listTopics"))?;
     let pattern = match options.value("topic")? {
         Some(text) => {
@@ -418,7 +392,7 @@ async fn matching(cluster: &Cluster, options: &Options) -> Result<Vec<String>, T
 }
 
 /// The same, but none at all is an error unless `--if-exists` says otherwise.
-async fn existing(cluster: &Cluster, options: &Options) -> Result<Vec<String>, Trouble> {
+async fn existing(cluster: &Cluster, options: &Options) -> Result<Vec<String>, ActionError> {
     let names = matching(cluster, options).await?;
     match options.value("topic")? {
         Some(asked) if names.is_empty() && !asked.is_empty() && !options.has("if-exists") => {
@@ -428,7 +402,7 @@ async fn existing(cluster: &Cluster, options: &Options) -> Result<Vec<String>, T
     }
 }
 
-async fn describe(cluster: &Cluster, options: &Options, out: &mut dyn Write) -> Result<(), Trouble> {
+async fn describe(cluster: &Cluster, options: &Options, out: &mut dyn Write) -> Result<(), ActionError> {
     let page = options.number::<i32>("partition-size-limit-per-response")?.unwrap_or(2000);
     let mut names = match options.value("topic-id")? {
         Some(text) => {
@@ -465,7 +439,7 @@ fn bad_uuid(text: &str) -> String {
     )
 }
 
-async fn by_id(cluster: &Cluster, options: &Options, id: Uuid) -> Result<Vec<String>, Trouble> {
+async fn by_id(cluster: &Cluster, options: &Options, id: Uuid) -> Result<Vec<String>, ActionError> {
     let metadata = cluster.metadata(Topics::All).await.map_err(|e| Failure::of_error(&e.into(), "listTopics"))?;
     let hidden = |internal: bool| internal && options.has("exclude-internal");
     match metadata.topics.into_values().find(|topic| topic.id == id && !hidden(topic.internal)) {

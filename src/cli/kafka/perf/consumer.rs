@@ -59,9 +59,6 @@ fn told(error: impl ToString) -> Stop {
 }
 
 /// Runs the tool.
-///
-/// # Errors
-/// How it stopped.
 pub fn run(args: &[String], streams: &mut Streams<'_>) -> Result<(), Stop> {
     let options = parse(OPTIONS, args).map_err(|error| Stop::Usage(error.to_string()))?;
     help_or_version(&options, args.is_empty(), "This tool is used to verify the consumer performance.", streams)?;

@@ -64,9 +64,6 @@ fn told(error: impl ToString) -> Stop {
 }
 
 /// Runs the tool.
-///
-/// # Errors
-/// How it stopped.
 pub fn run(args: &[String], streams: &mut Streams<'_>) -> Result<(), Stop> {
     let args = named(args, streams)?;
     let options = parse(OPTIONS, &args).map_err(|error| Stop::Usage(error.to_string()))?;

@@ -147,9 +147,6 @@ const ARGUMENTS: &[Argument] = &[
 ];
 
 /// Runs the tool.
-///
-/// # Errors
-/// How it stopped.
 pub fn run(args: &[String], streams: &mut Streams<'_>) -> Result<(), Stop> {
     let plan = match PARSER.parse(args).and_then(|options| Plan::check(&options).map(|()| options)) {
         Ok(options) => Plan::read(&options, streams)?,

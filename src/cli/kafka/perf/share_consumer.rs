@@ -71,9 +71,6 @@ fn told(error: impl ToString) -> Stop {
 }
 
 /// Runs the tool.
-///
-/// # Errors
-/// How it stopped.
 pub fn run(args: &[String], streams: &mut Streams<'_>) -> Result<(), Stop> {
     let options = parse(OPTIONS, args).map_err(Stop::usage_option)?;
     help_or_version(&options, args.is_empty(), "This tool is used to verify the share consumer performance.", streams)?;

@@ -110,17 +110,14 @@ const CONSUMER: &str = "With --consumer you must specify a --topic and a --group
 const NO_RESOURCE: &str = "You must provide at least one resource: --topic <topic> or --cluster or --group <group> or --delegation-token <Delegation Token ID>";
 
 /// Runs the tool.
-///
-/// # Errors
-/// How it stopped.
 pub fn run(args: &[String], streams: &mut Streams<'_>) -> Result<(), Stop> {
     let options = parse(OPTIONS, args).map_err(Stop::usage_option)?;
     help_or_version(&options, args.is_empty(), "This tool helps to manage acls on kafka.", streams)?;
     check(&options)?;
     match block_on(async { Ok(act(&options, streams).await) })? {
         Ok(()) => Ok(()),
-        Err(Trouble::Stop(stop)) => Err(stop),
-        Err(Trouble::Failed { failure, wrapped }) => {
+        Err(AclsError::Stop(stop)) => Err(stop),
+        Err(AclsError::Failed { failure, wrapped }) => {
             let message = if wrapped { failure.to_string() } else { failure.message.clone() };
             writeln!(streams.out, "Error while executing ACL command: {message}")?;
             if wrapped {
@@ -130,7 +127,7 @@ pub fn run(args: &[String], streams: &mut Streams<'_>) -> Result<(), Stop> {
             }
             Err(Stop::Exit(1))
         }
-        Err(Trouble::Caused { failure, cause }) => {
+        Err(AclsError::Caused { failure, cause }) => {
             writeln!(streams.out, "Error while executing ACL command: {}", failure.message)?;
             writeln!(streams.out, "{failure}\nCaused by: {cause}\n")?;
             Err(Stop::Exit(1))
@@ -159,7 +156,7 @@ fn check(options: &Options) -> Result<(), Stop> {
 }
 
 /// How an action ends when it does not end well.
-enum Trouble {
+enum AclsError {
     Stop(Stop),
     Failed {
         failure: Failure,
@@ -172,40 +169,40 @@ enum Trouble {
     },
 }
 
-impl From<Stop> for Trouble {
-    fn from(stop: Stop) -> Trouble {
-        Trouble::Stop(stop)
+impl From<Stop> for AclsError {
+    fn from(stop: Stop) -> AclsError {
+        AclsError::Stop(stop)
     }
 }
 
-impl From<std::io::Error> for Trouble {
-    fn from(error: std::io::Error) -> Trouble {
-        Trouble::Stop(error.into())
+impl From<std::io::Error> for AclsError {
+    fn from(error: std::io::Error) -> AclsError {
+        AclsError::Stop(error.into())
     }
 }
 
-impl From<OptionError> for Trouble {
-    fn from(error: OptionError) -> Trouble {
+impl From<OptionError> for AclsError {
+    fn from(error: OptionError) -> AclsError {
         let exception = format!("joptsimple.{}", error.exception());
         Failure::of(&exception, error.to_string()).into()
     }
 }
 
-impl From<Failure> for Trouble {
-    fn from(failure: Failure) -> Trouble {
-        Trouble::Failed { failure, wrapped: false }
+impl From<Failure> for AclsError {
+    fn from(failure: Failure) -> AclsError {
+        AclsError::Failed { failure, wrapped: false }
     }
 }
 
-fn failed(error: &OpsError, call: &str) -> Trouble {
-    Trouble::Failed { failure: Failure::of_error(error, call), wrapped: true }
+fn failed(error: &OpsError, call: &str) -> AclsError {
+    AclsError::Failed { failure: Failure::of_error(error, call), wrapped: true }
 }
 
-fn usage(message: impl Into<String>) -> Trouble {
-    Trouble::Stop(Stop::Usage(message.into()))
+fn usage(message: impl Into<String>) -> AclsError {
+    AclsError::Stop(Stop::Usage(message.into()))
 }
 
-fn reach(options: &Options) -> Result<(Cluster, Side), Trouble> {
+fn reach(options: &Options) -> Result<(Cluster, Side), AclsError> {
     let properties = match options.value("command-config")? {
         Some(file) => load(file)?,
         None => Properties::default(),
@@ -225,12 +222,12 @@ fn reach(options: &Options) -> Result<(Cluster, Side), Trouble> {
             }
             _ => error.to_string(),
         };
-        Trouble::Caused { failure, cause: Failure::of("org.apache.kafka.common.config.ConfigException", cause) }
+        AclsError::Caused { failure, cause: Failure::of("org.apache.kafka.common.config.ConfigException", cause) }
     })?;
     Ok((Cluster::new(config), side))
 }
 
-async fn act(options: &Options, streams: &mut Streams<'_>) -> Result<(), Trouble> {
+async fn act(options: &Options, streams: &mut Streams<'_>) -> Result<(), AclsError> {
     let (cluster, side) = reach(options)?;
     if options.has("add") {
         add(&cluster, side, options, streams.out).await
@@ -244,7 +241,7 @@ async fn act(options: &Options, streams: &mut Streams<'_>) -> Result<(), Trouble
 /// What entries are to stand, or not to stand, about each resource.
 type Wanted = BTreeMap<Pattern, BTreeSet<Entry>>;
 
-async fn add(cluster: &Cluster, side: Side, options: &Options, out: &mut dyn Write) -> Result<(), Trouble> {
+async fn add(cluster: &Cluster, side: Side, options: &Options, out: &mut dyn Write) -> Result<(), AclsError> {
     let pattern_type = pattern_type(options)?;
     if !pattern_type.is_specific() {
         let message = format!("A '--resource-pattern-type' value of '{pattern_type}' is not valid when adding acls.");
@@ -272,13 +269,13 @@ async fn add(cluster: &Cluster, side: Side, options: &Options, out: &mut dyn Wri
         for (acl, result) in acls::add(cluster, side, &new).await.map_err(|e| failed(&e, "createAcls"))? {
             let name = format!("{} {}", shown(&acl.pattern), self::entry(&acl.entry));
             answer::outcome("add", "acl", name, result.as_ref().copied().map_err(|refusal| refusal.text()));
-            result.map_err(|refusal| Trouble::Failed { failure: refusal.into(), wrapped: true })?;
+            result.map_err(|refusal| AclsError::Failed { failure: refusal.into(), wrapped: true })?;
         }
     }
     Ok(())
 }
 
-async fn remove(cluster: &Cluster, side: Side, options: &Options, out: &mut dyn Write) -> Result<(), Trouble> {
+async fn remove(cluster: &Cluster, side: Side, options: &Options, out: &mut dyn Write) -> Result<(), AclsError> {
     answer::of(answer::ACTIONS);
     for (pattern, entries) in wanted(options, pattern_type(options)?)? {
         let (question, filters) = if entries.is_empty() {
@@ -301,13 +298,13 @@ async fn remove(cluster: &Cluster, side: Side, options: &Options, out: &mut dyn 
             for acl in result.iter().flatten() {
                 answer::did("remove", "acl", format!("{} {}", shown(&acl.pattern), entry(&acl.entry)));
             }
-            result.map_err(|refusal| Trouble::Failed { failure: refusal.into(), wrapped: true })?;
+            result.map_err(|refusal| AclsError::Failed { failure: refusal.into(), wrapped: true })?;
         }
     }
     Ok(())
 }
 
-async fn list(cluster: &Cluster, side: Side, options: &Options, out: &mut dyn Write) -> Result<(), Trouble> {
+async fn list(cluster: &Cluster, side: Side, options: &Options, out: &mut dyn Write) -> Result<(), AclsError> {
     let patterns = patterns(options, pattern_type(options)?)?;
     let principals = principals(options, "principal")?;
     let filters: Vec<Filter> =
@@ -357,7 +354,7 @@ fn entries_text<'a>(entries: impl IntoIterator<Item = &'a Entry>) -> String {
     entries.into_iter().map(|one| format!("\t{}\n", entry(one))).collect()
 }
 
-fn pattern_type(options: &Options) -> Result<PatternType, Trouble> {
+fn pattern_type(options: &Options) -> Result<PatternType, AclsError> {
     let text = options.value("resource-pattern-type")?.unwrap_or("LITERAL");
     PatternType::from_word(text).ok_or_else(|| {
         let error = OptionError::Conversion { value: text.to_owned(), option: "resource-pattern-type".to_owned() };
@@ -366,12 +363,12 @@ fn pattern_type(options: &Options) -> Result<PatternType, Trouble> {
             true => format!("Unknown resource-pattern-type: {text}"),
             false => format!("Value [{text}] is not one of [ANY|MATCH|LITERAL|PREFIXED]"),
         };
-        Trouble::Caused { failure, cause: Failure::of("joptsimple.ValueConversionException", cause) }
+        AclsError::Caused { failure, cause: Failure::of("joptsimple.ValueConversionException", cause) }
     })
 }
 
 /// The resources that the options name.
-fn patterns(options: &Options, pattern: PatternType) -> Result<BTreeSet<Pattern>, Trouble> {
+fn patterns(options: &Options, pattern: PatternType) -> Result<BTreeSet<Pattern>, AclsError> {
     let mut found = BTreeSet::new();
     for (option, kind) in [
         ("topic", ResourceType::Topic),
@@ -391,7 +388,7 @@ fn patterns(options: &Options, pattern: PatternType) -> Result<BTreeSet<Pattern>
     Ok(found)
 }
 
-fn principals(options: &Options, option: &str) -> Result<Vec<String>, Trouble> {
+fn principals(options: &Options, option: &str) -> Result<Vec<String>, AclsError> {
     let mut found = Vec::new();
     for text in options.values(option) {
         let (kind, name) = acls::parse_principal(text.trim())
@@ -411,7 +408,7 @@ fn hosts(options: &Options, option: &str) -> Vec<String> {
     }
 }
 
-fn wanted(options: &Options, pattern: PatternType) -> Result<Wanted, Trouble> {
+fn wanted(options: &Options, pattern: PatternType) -> Result<Wanted, AclsError> {
     let allowed = principals(options, "allow-principal");
     let allow_hosts = hosts(options, "allow-host");
     let things = patterns(options, pattern)?;
@@ -505,7 +502,7 @@ mod tests {
     #[test]
     fn an_operation_that_a_resource_does_not_know_is_refused() {
         let options = options("--topic t --operation idempotentwrite --allow-principal User:a");
-        let Err(Trouble::Stop(Stop::Usage(message))) = wanted(&options, PatternType::Literal) else { panic!() };
+        let Err(AclsError::Stop(Stop::Usage(message))) = wanted(&options, PatternType::Literal) else { panic!() };
         assert!(message.starts_with("ResourceType TOPIC only supports operations [Read, Write, "), "{message}");
     }
 }

@@ -59,9 +59,6 @@ pub const OPTIONS: &[Opt] = &[
 ];
 
 /// Runs the tool.
-///
-/// # Errors
-/// How it stopped.
 pub fn run(args: &[String], streams: &mut Streams<'_>) -> Result<(), Stop> {
     let about = "This tool helps to manipulate and describe client metrics configurations.";
     let options = parse(OPTIONS, args).map_err(Stop::usage_option)?;
@@ -73,8 +70,8 @@ pub fn run(args: &[String], streams: &mut Streams<'_>) -> Result<(), Stop> {
         Err(failure) => failure,
         Ok(cluster) => match block_on(async { Ok(act(&cluster, &options, streams.out).await) })? {
             Ok(()) => return Ok(()),
-            Err(Trouble::Stop(stop)) => return Err(stop),
-            Err(Trouble::Ops(error, call)) => Failure::of_error(&error, call),
+            Err(ClientMetricsError::Stop(stop)) => return Err(stop),
+            Err(ClientMetricsError::Ops(error, call)) => Failure::of_error(&error, call),
         },
     };
     writeln!(streams.out, "Error while executing client metrics command : {}", failed.message)?;
@@ -119,23 +116,23 @@ fn check(options: &Options) -> Result<(), Stop> {
 }
 
 /// Why an action did not come about.
-enum Trouble {
+enum ClientMetricsError {
     /// The command line, or the streams.
     Stop(Stop),
     /// The cluster, at this call.
     Ops(OpsError, &'static str),
 }
 
-impl From<std::io::Error> for Trouble {
-    fn from(error: std::io::Error) -> Trouble {
-        Trouble::Stop(error.into())
+impl From<std::io::Error> for ClientMetricsError {
+    fn from(error: std::io::Error) -> ClientMetricsError {
+        ClientMetricsError::Stop(error.into())
     }
 }
 
-async fn act(cluster: &Cluster, options: &Options, out: &mut dyn Write) -> Result<(), Trouble> {
-    let value = |name: &'static str| options.value(name).map_err(|error| Trouble::Stop(said(error)));
-    let altering = |error| Trouble::Ops(error, "incrementalAlterConfigs");
-    let describing = |error| Trouble::Ops(error, "describeConfigs");
+async fn act(cluster: &Cluster, options: &Options, out: &mut dyn Write) -> Result<(), ClientMetricsError> {
+    let value = |name: &'static str| options.value(name).map_err(|error| ClientMetricsError::Stop(said(error)));
+    let altering = |error| ClientMetricsError::Ops(error, "incrementalAlterConfigs");
+    let describing = |error| ClientMetricsError::Ops(error, "describeConfigs");
     let name = value("name")?.map(str::to_owned);
     if options.has("list") {
         let names = list(cluster).await?;
@@ -185,9 +182,9 @@ async fn act(cluster: &Cluster, options: &Options, out: &mut dyn Write) -> Resul
     Ok(())
 }
 
-async fn list(cluster: &Cluster) -> Result<Vec<String>, Trouble> {
+async fn list(cluster: &Cluster) -> Result<Vec<String>, ClientMetricsError> {
     let listed = configs::list(cluster, ResourceType::ClientMetrics).await;
-    listed.map_err(|error| Trouble::Ops(error, "listConfigResources"))
+    listed.map_err(|error| ClientMetricsError::Ops(error, "listConfigResources"))
 }
 
 /// The settings of one subscription, in the broker's order.

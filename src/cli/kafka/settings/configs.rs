@@ -114,9 +114,6 @@ pub(in crate::kafka) struct Changes {
 }
 
 /// Runs the tool.
-///
-/// # Errors
-/// How it stopped.
 pub fn run(args: &[String], streams: &mut Streams<'_>) -> Result<(), Stop> {
     let about = "This tool helps to manipulate and describe entity config for a topic, client, user, broker, ip, client-metrics or group";
     let options = parse(OPTIONS, args).map_err(said)?;

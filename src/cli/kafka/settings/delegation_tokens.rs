@@ -68,9 +68,6 @@ const ABOUT: &str = "This tool helps to create, renew, expire, or describe deleg
 const ACTIONS: &str = "Command must include exactly one action: --create, --renew, --expire or --describe";
 
 /// Runs the tool.
-///
-/// # Errors
-/// How it stopped.
 pub fn run(args: &[String], streams: &mut Streams<'_>) -> Result<(), Stop> {
     let options = parse(OPTIONS, args).map_err(plain)?;
     help_or_version(&options, args.is_empty(), ABOUT, streams)?;

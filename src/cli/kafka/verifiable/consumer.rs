@@ -118,9 +118,6 @@ const ARGUMENTS: &[Argument] = &[
 ];
 
 /// Runs the tool.
-///
-/// # Errors
-/// How it stopped.
 pub fn run(args: &[String], streams: &mut Streams<'_>) -> Result<(), Stop> {
     let options = parse(&PARSER, args, streams)?;
     let properties = file_settings(&PARSER, &options, "--consumer.config", streams)?;

@@ -103,9 +103,6 @@ impl fmt::Display for Object {
 }
 
 /// One line of JSON: the time, the name, and the rest.
-///
-/// # Errors
-/// The stream's.
 pub(in crate::kafka) fn event(out: &mut dyn Write, name: &str, rest: Object) -> io::Result<()> {
     let mut line = Object::default().with("timestamp", millis()).with("name", name);
     if !rest.0.is_empty() {
@@ -116,9 +113,6 @@ pub(in crate::kafka) fn event(out: &mut dyn Write, name: &str, rest: Object) -> 
 }
 
 /// Prints a line of JSON, which is the same in every form of the answer.
-///
-/// # Errors
-/// The stream's.
 pub(in crate::kafka) fn print(out: &mut dyn Write, line: &str) -> io::Result<()> {
     answer::event(line)?;
     writeln!(out, "{line}")?;

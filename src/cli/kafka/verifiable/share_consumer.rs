@@ -105,9 +105,6 @@ enum Mode {
 }
 
 /// Runs the tool.
-///
-/// # Errors
-/// How it stopped.
 pub fn run(args: &[String], streams: &mut Streams<'_>) -> Result<(), Stop> {
     if args.is_empty() {
         streams.out.write_all(PARSER.help().as_bytes())?;

@@ -14,8 +14,8 @@ use crate::table::Table;
 use logbus_client::Cluster;
 use logbus_ops::Result as OpsResult;
 use logbus_ops::reassign::apply;
+use logbus_ops::reassign::prior_throttles::PriorThrottles;
 use logbus_ops::reassign::progress::{self, PartitionProgress, Progress};
-use logbus_ops::reassign::standing::Standing;
 use logbus_ops::reassign::throttle::Limits;
 
 /// Show how far moves are, in bytes; take the throttle off when they are done
@@ -81,7 +81,7 @@ async fn look(
     cluster: &Cluster,
     sample: Duration,
     keep_throttle: bool,
-    standing: Option<&Standing>,
+    standing: Option<&PriorThrottles>,
 ) -> OpsResult<(Progress, f64, Limits)> {
     let (begun, first) = (Instant::now(), progress::look(cluster, None).await?);
     if first.partitions.is_empty() {

@@ -73,22 +73,22 @@ pub(super) struct Follower {
 }
 
 /// Why a round with a controller came to nothing.
-enum Trouble {
+enum FollowError {
     /// The controller, or the way to it: another try, or another controller, may do.
     Remote(String),
     /// This node's own disk, or what stands on it: it cannot go on.
     Own(LogError),
 }
 
-impl From<LogError> for Trouble {
-    fn from(fault: LogError) -> Trouble {
-        Trouble::Own(fault)
+impl From<LogError> for FollowError {
+    fn from(fault: LogError) -> FollowError {
+        FollowError::Own(fault)
     }
 }
 
-impl From<ClientError> for Trouble {
-    fn from(error: ClientError) -> Trouble {
-        Trouble::Remote(error.to_string())
+impl From<ClientError> for FollowError {
+    fn from(error: ClientError) -> FollowError {
+        FollowError::Remote(error.to_string())
     }
 }
 
@@ -140,7 +140,7 @@ impl Follower {
         loop {
             match self.round().await {
                 Ok(()) => complained.clear(),
-                Err(Trouble::Remote(why)) => {
+                Err(FollowError::Remote(why)) => {
                     if why != complained {
                         tracing::warn!("cannot follow the metadata log: {why}");
                         complained = why;
@@ -149,7 +149,7 @@ impl Follower {
                     self.forget_leader();
                     tokio::time::sleep(PAUSE).await;
                 }
-                Err(Trouble::Own(fault)) => {
+                Err(FollowError::Own(fault)) => {
                     self.failure.send_replace(Some(format!("the copy of the metadata log: {fault}")));
                     return;
                 }
@@ -186,7 +186,7 @@ impl Follower {
         self.leadership.send_if_modified(|before| std::mem::replace(before, now) != now);
     }
 
-    async fn connection(&mut self) -> Result<Connection, Trouble> {
+    async fn connection(&mut self) -> Result<Connection, FollowError> {
         let leader = self.known.borrow().leader_endpoint().map(|(_, address)| address);
         if let Some(connection) = self.connection.as_ref().filter(|c| !c.is_closed())
             && leader.as_deref().is_none_or(|address| address == connection.address())
@@ -202,22 +202,26 @@ impl Follower {
         Ok(connection)
     }
 
-    async fn round(&mut self) -> Result<(), Trouble> {
+    async fn round(&mut self) -> Result<(), FollowError> {
         let connection = self.connection().await?;
         let version = connection.versions().pick::<FetchRequest>(17).ok_or_else(|| {
-            Trouble::Remote(format!("{} is no controller: it does not serve Fetch 17", connection.address()))
+            FollowError::Remote(format!("{} is no controller: it does not serve Fetch 17", connection.address()))
         })?;
         let (end, last_epoch) = self.copy.lock().end();
         let request = self.fetch(end, last_epoch);
         let response = connection.send_in(&request, version, self.client.request_timeout).await?;
         let refused = |what: &str, code: i16| {
-            Trouble::Remote(format!("{} refused {what}: {}", connection.address(), ErrorCode::from_code(code).name()))
+            FollowError::Remote(format!(
+                "{} refused {what}: {}",
+                connection.address(),
+                ErrorCode::from_code(code).name()
+            ))
         };
         if response.error_code != 0 {
             return Err(refused("Fetch", response.error_code));
         }
         let Some(data) = response.responses.first().and_then(|topic| topic.partitions.first()) else {
-            return Err(Trouble::Remote(format!("{} answered nothing", connection.address())));
+            return Err(FollowError::Remote(format!("{} answered nothing", connection.address())));
         };
         self.learn(&response, data);
         match ErrorCode::from_code(data.error_code) {
@@ -276,7 +280,7 @@ impl Follower {
         }
     }
 
-    async fn fetch_snapshot(&self, connection: &Connection, name: CheckpointName) -> Result<(), Trouble> {
+    async fn fetch_snapshot(&self, connection: &Connection, name: CheckpointName) -> Result<(), FollowError> {
         tracing::info!(end = name.end.get(), "fetching a metadata snapshot");
         let (path, file) = self.copy.lock().incoming(name)?;
         let mut position: i64 = 0;
@@ -302,10 +306,10 @@ impl Follower {
             let code = piece.map_or(response.error_code, |p| p.error_code.max(response.error_code));
             let Some(piece) = piece.filter(|_| code == 0) else {
                 let code = ErrorCode::from_code(code).name();
-                return Err(Trouble::Remote(format!("{} refused FetchSnapshot: {code}", connection.address())));
+                return Err(FollowError::Remote(format!("{} refused FetchSnapshot: {code}", connection.address())));
             };
             if piece.position != position || piece.unaligned_records.is_empty() {
-                return Err(Trouble::Remote(format!("{} sent another piece than asked for", connection.address())));
+                return Err(FollowError::Remote(format!("{} sent another piece than asked for", connection.address())));
             }
             let io = |action, source| LogError::Io { action, path: path.clone(), source };
             file.write_all_at(&piece.unaligned_records, position as u64).map_err(|e| io("write to", e))?;

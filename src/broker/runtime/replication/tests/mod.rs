@@ -8,14 +8,15 @@ use bytes::Bytes;
 
 use super::super::flusher::Flusher;
 use super::super::partition::{
-    Background, Followed, FollowerRead, Home, LeaderAnswer, Partition, PartitionConfig, Produced, ReadRequest, Standing,
+    Background, Followed, FollowerRead, Home, LeaderAnswer, LogPresence, Partition, PartitionConfig, Produced,
+    ReadRequest,
 };
 use super::*;
 use logbus_log::LogConfig;
 use logbus_model::{ErrorCode, Offset, TimestampMs, TopicName, TopicPartition, Uuid};
 use logbus_state::metadata::Replicas as Ids;
 use logbus_state::partition::{
-    Acks, AlterOutcome, Altered, Assignment, Isolation, IsrProposal, PartitionState, Standing as BrokerStanding,
+    Acks, AlterOutcome, Altered, Assignment, Isolation, IsrProposal, PartitionState, ReplicaEligibility,
 };
 use logbus_state::produce::ProduceRules;
 use logbus_state::replication::{FetchAnswer, FollowerState, ThrottledReplicas, Want};
@@ -23,7 +24,7 @@ use logbus_wire::batch::{BatchBuilder, BuilderOptions, RecordToWrite, TimestampT
 
 const NOW: TimestampMs = TimestampMs(1_700_000_000_000);
 const BACKOFF: i64 = 1_000;
-const UP: BrokerStanding = BrokerStanding { epoch: Some(5), active: true };
+const UP: ReplicaEligibility = ReplicaEligibility { epoch: Some(5), active: true };
 
 /// One broker's replica of the partition.
 struct Node {
@@ -86,8 +87,8 @@ impl Node {
             Background { maintenance: Arc::default(), page_cache: None, proposals: Arc::clone(&proposals) };
         let name = TopicPartition::new(TopicName::new("t").unwrap(), 0);
         let state = PartitionState::new(BrokerId(me), first, Offset::ZERO);
-        let standing = Standing::New;
-        let partition = Partition::new(name, Uuid(7), standing, state, Arc::new(config), home, Arc::new(background));
+        let presence = LogPresence::New;
+        let partition = Partition::new(name, Uuid(7), presence, state, Arc::new(config), home, Arc::new(background));
         Node { _root: root, me: BrokerId(me), partition: Arc::new(partition), proposals, state: None }
     }
 

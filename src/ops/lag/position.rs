@@ -3,7 +3,7 @@
 
 /// A group's place in a partition that tells where its log begins and ends.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Standing {
+pub struct GroupPosition {
     /// The next record to read, if the group has committed one.
     pub committed: Option<i64>,
     /// Start of the log.
@@ -12,7 +12,7 @@ pub struct Standing {
     pub end: i64,
 }
 
-impl Standing {
+impl GroupPosition {
     /// Whether the committed offset lies behind the end: it is one of another log, as after a topic was made anew. The
     /// group begins where its `auto.offset.reset` says, or waits for that offset and never sees what comes before it.
     pub fn is_past_end(&self) -> bool {
@@ -44,13 +44,13 @@ impl Standing {
 mod tests {
     use super::*;
 
-    fn at(committed: Option<i64>, start: i64, end: i64) -> Standing {
-        Standing { committed, start, end }
+    fn at(committed: Option<i64>, start: i64, end: i64) -> GroupPosition {
+        GroupPosition { committed, start, end }
     }
 
     #[test]
     fn records_that_are_gone_are_no_lag_and_are_counted_by_themselves() {
-        let told = |standing: Standing| (standing.lag(), standing.deleted_unread(), standing.is_past_end());
+        let told = |standing: GroupPosition| (standing.lag(), standing.deleted_unread(), standing.is_past_end());
         assert_eq!(told(at(Some(10), 1_000, 1_000)), (0, 990, false), "trimmed to nothing");
         assert_eq!(told(at(Some(10), 400, 1_000)), (600, 390, false));
         assert_eq!(told(at(Some(700), 400, 1_000)), (300, 0, false));

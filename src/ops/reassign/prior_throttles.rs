@@ -15,20 +15,20 @@ type Settings = BTreeMap<String, String>;
 
 /// The limits of every broker and topic that a move limits, as they stood before.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Standing {
+pub struct PriorThrottles {
     /// Rates of brokers.
     pub brokers: BTreeMap<i32, Settings>,
     /// Lists of throttled replicas.
     pub topics: BTreeMap<String, Settings>,
 }
 
-impl Standing {
+impl PriorThrottles {
     /// Looks up what stands.
     ///
     /// # Errors
     /// [`crate::OpsError`] when the cluster, or one of the brokers, cannot be asked.
-    pub async fn look(cluster: &Cluster, brokers: &BTreeSet<i32>, topics: BTreeSet<&String>) -> Result<Standing> {
-        let mut standing = Standing::default();
+    pub async fn look(cluster: &Cluster, brokers: &BTreeSet<i32>, topics: BTreeSet<&String>) -> Result<PriorThrottles> {
+        let mut standing = PriorThrottles::default();
         for id in brokers {
             let found = own(cluster, Resource::broker(Some(*id)), Source::DynamicBroker, &RATES).await?;
             standing.brokers.insert(*id, found);
@@ -56,9 +56,6 @@ impl Standing {
 
     /// Puts everything back as it was, unless that was done before: limits may have been set since. The answer is what had
     /// no limit, and has none again, and the brokers that are down.
-    ///
-    /// # Errors
-    /// [`crate::OpsError`] when the cluster cannot be asked or says no.
     pub async fn restore(&self, cluster: &Cluster) -> Result<Limits> {
         let listed: Vec<&String> = self.topics.keys().filter(|topic| !self.limits_all_of(topic)).collect();
         if !listed.is_empty() {
@@ -124,7 +121,7 @@ mod tests {
     fn a_broker_that_is_held_to_less_is_left_at_that() {
         let rates =
             [(1, held(&RATES, "10")), (2, held(&RATES, "100")), (3, held(&RATES[..1], "10")), (4, Settings::new())];
-        let standing = Standing { brokers: rates.into(), topics: BTreeMap::new() };
+        let standing = PriorThrottles { brokers: rates.into(), topics: BTreeMap::new() };
         assert_eq!(standing.slowed_by(50), BTreeSet::from([2, 3, 4]));
     }
 
@@ -135,7 +132,7 @@ mod tests {
             _ => None,
         });
         let brokers = [(scripted::NODE, Settings::new()), (9, Settings::new())];
-        let standing = Standing { brokers: brokers.into(), topics: BTreeMap::new() };
+        let standing = PriorThrottles { brokers: brokers.into(), topics: BTreeMap::new() };
         let freed = standing.restore(&cluster.await).await.unwrap();
         assert_eq!((freed.brokers, freed.down), ([(scripted::NODE, 0)].into(), [9].into()));
     }
@@ -143,7 +140,7 @@ mod tests {
     #[test]
     fn a_topic_of_which_every_replica_is_limited_needs_no_list() {
         let topics = [("all".to_owned(), held(&LISTS, "*")), ("one".to_owned(), held(&LISTS, "0:1"))];
-        let standing = Standing { topics: topics.into(), brokers: BTreeMap::new() };
+        let standing = PriorThrottles { topics: topics.into(), brokers: BTreeMap::new() };
         assert_eq!(["all", "one", "other"].map(|topic| standing.limits_all_of(topic)), [true, false, false]);
     }
 }

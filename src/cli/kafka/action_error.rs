@@ -1,4 +1,4 @@
-//! How an action on groups ends when it does not end well.
+//! How the action of a tool ends when it does not end well.
 
 use std::io;
 
@@ -11,32 +11,32 @@ pub(in crate::kafka) const EXECUTION: &str = "java.util.concurrent.ExecutionExce
 /// What the tools wrap that into in some places.
 pub(in crate::kafka) const RUNTIME: &str = "java.lang.RuntimeException";
 
-pub(in crate::kafka) enum Trouble {
+pub(in crate::kafka) enum ActionError {
     /// The exception that reaches the tool's own handler.
     Failed(Failure),
     Stop(Stop),
 }
 
-impl From<Failure> for Trouble {
-    fn from(failure: Failure) -> Trouble {
-        Trouble::Failed(failure)
+impl From<Failure> for ActionError {
+    fn from(failure: Failure) -> ActionError {
+        ActionError::Failed(failure)
     }
 }
 
-impl From<io::Error> for Trouble {
-    fn from(error: io::Error) -> Trouble {
-        Trouble::Stop(Stop::Io(error))
+impl From<io::Error> for ActionError {
+    fn from(error: io::Error) -> ActionError {
+        ActionError::Stop(Stop::Io(error))
     }
 }
 
 /// An option that is read where the tool catches everything: a value that is none ends it as a refusal does.
-impl From<OptionError> for Trouble {
-    fn from(error: OptionError) -> Trouble {
+impl From<OptionError> for ActionError {
+    fn from(error: OptionError) -> ActionError {
         Failure::of(&format!("joptsimple.{}", error.exception()), error.to_string()).into()
     }
 }
 
 /// What makes no sense is told with the table of options.
-pub(in crate::kafka) fn misused(message: impl Into<String>) -> Trouble {
-    Trouble::Stop(Stop::Usage(message.into()))
+pub(in crate::kafka) fn misused(message: impl Into<String>) -> ActionError {
+    ActionError::Stop(Stop::Usage(message.into()))
 }
