@@ -14,6 +14,7 @@ use super::error::{Answer, ErrorBody, Problem};
 use super::resource::{Base, Collection, Place, Resource};
 use super::{AdminState, Caller};
 use logbus_client::Topics;
+use logbus_model::SortRows as _;
 use logbus_model::acl::{Operation, PatternType, Permission, ResourceType};
 use logbus_ops::acls::{self, Acl, Entry, Filter, Pattern};
 use logbus_ops::cluster::Side;
@@ -311,7 +312,7 @@ pub(super) async fn delete_acls(
         let taken = taken.map_err(|refusal| Problem::from(refusal.about("cannot take entries away")))?;
         data.extend(taken);
     }
-    data.sort();
+    data.sort_rows();
     Ok(Json(DeleteAclsResponse { data: data.into_iter().map(|acl| resource(&cluster, own(&path), acl)).collect() }))
 }
 

@@ -4,6 +4,7 @@ use super::metrics;
 use super::page::Page;
 use logbus_broker::Broker;
 use logbus_broker::runtime::quotas::{Reading, Resource};
+use logbus_model::SortRows as _;
 
 /// So many are on the page: those that use the most of what they may.
 const MOST: usize = 1_000;
@@ -11,7 +12,7 @@ const MOST: usize = 1_000;
 pub(super) fn collect(broker: &Broker, page: &mut Page) {
     let mut all = broker.quotas.read();
     let use_of = |(_, reading): &(Resource, Reading)| reading.rate / reading.limit;
-    all.sort_by(|a, b| use_of(b).total_cmp(&use_of(a)));
+    all.sort_rows_by(|a, b| use_of(b).total_cmp(&use_of(a)));
     for (resource, reading) in all.into_iter().take(MOST) {
         let labels = [("resource", resource.name()), ("user", &*reading.user), ("clientId", &*reading.client_id)];
         let used = match resource {

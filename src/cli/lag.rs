@@ -8,6 +8,7 @@ use super::human;
 use super::output::Listing;
 use super::partial_answer::PartialAnswer;
 use super::table::Table;
+use logbus_model::SortRows as _;
 use logbus_ops::lag::{self, Lags, TopicLag};
 
 /// Show who is behind, by how much, and until when
@@ -53,7 +54,7 @@ impl Args {
         for group in rows.chunk_by(|a, b| a.group == b.group) {
             untold.add_partitions(&group[0].group, group.iter().flat_map(|row| &row.partitions).map(|p| &p.standing));
         }
-        rows.sort_by_key(|row| std::cmp::Reverse((row.lag_ms, row.lag)));
+        rows.sort_rows_by_key(|row| std::cmp::Reverse((row.lag_ms, row.lag)));
         if !rows.is_empty() || !self.output.is_table() {
             let names = || rows.iter().map(|r| r.group.clone()).collect();
             self.output.print("lag", &rows, names, |_| table(&rows))?;

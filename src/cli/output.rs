@@ -13,6 +13,7 @@ use serde_json::Value;
 use super::error::CliError;
 use super::table::Table;
 use super::{human, terminal, watch, yaml};
+use logbus_model::SortRows as _;
 
 /// The form of an answer.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, ValueEnum)]
@@ -276,7 +277,7 @@ impl Output {
         let column = find(&exact, &sort.column)?;
         let keys: Vec<&str> = exact.column(column).collect();
         let mut order: Vec<usize> = (0..keys.len()).collect();
-        order.sort_by(|&a, &b| compare(keys[a], keys[b], sort.descending));
+        order.sort_rows_by(|&a, &b| compare(keys[a], keys[b], sort.descending));
         Ok(Some(order))
     }
 

@@ -7,7 +7,7 @@ use std::io;
 use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 
-use logbus_model::Properties;
+use logbus_model::{Properties, SortRows as _};
 
 /// Where the kernel tells of processes.
 pub const PROC: &str = "/proc";
@@ -53,7 +53,7 @@ pub fn find(proc: &Path) -> io::Result<Vec<LocalBroker>> {
             found.push(broker);
         }
     }
-    found.sort_by_key(|broker| broker.pid);
+    found.sort_rows_by_key(|broker| broker.pid);
     Ok(found)
 }
 

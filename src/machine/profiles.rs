@@ -9,6 +9,7 @@ use std::os::unix::fs::{OpenOptionsExt as _, PermissionsExt as _};
 use std::path::{Path, PathBuf};
 
 use logbus_client::{Guard, Properties};
+use logbus_model::SortRows as _;
 
 /// Why a profile cannot be had.
 #[derive(Debug, thiserror::Error)]
@@ -90,7 +91,7 @@ impl Profiles {
             let name = entry.map_err(failed)?.file_name().to_string_lossy().into_owned();
             names.extend(name.strip_suffix(".properties").map(str::to_owned));
         }
-        names.sort();
+        names.sort_rows();
         Ok(names)
     }
 

@@ -9,6 +9,7 @@ mod ids;
 mod offset;
 mod principal;
 mod properties;
+mod rows;
 mod scram;
 pub mod text;
 mod topic;
@@ -21,6 +22,7 @@ pub use ids::{BrokerId, ProducerEpoch, ProducerId, Sequence, Uuid, UuidParseErro
 pub use offset::{LeaderEpoch, Offset, TimestampMs};
 pub use principal::Principal;
 pub use properties::Properties;
+pub use rows::SortRows;
 pub use scram::ScramMechanism;
 pub use topic::{
     OFFSETS_TOPIC, PartitionId, SHARE_STATE_TOPIC, TRANSACTIONS_TOPIC, TopicName, TopicNameError, TopicPartition,

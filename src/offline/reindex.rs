@@ -7,6 +7,7 @@ use serde::Serialize;
 
 use logbus_log::files::{DirLock, FileKind, META_PROPERTIES_FILE};
 use logbus_log::{IndexState, LogError, check_indexes};
+use logbus_model::SortRows as _;
 
 /// Why indexes were not looked at.
 #[derive(Debug, thiserror::Error)]
@@ -52,7 +53,7 @@ pub fn lock(partitions: &[PathBuf]) -> Result<Vec<DirLock>, ReindexError> {
     let whole = |path: &Path| path.canonicalize().unwrap_or_else(|_| path.to_path_buf());
     let mut parents: Vec<PathBuf> =
         partitions.iter().filter_map(|partition| Some(whole(partition).parent()?.to_path_buf())).collect();
-    parents.sort();
+    parents.sort_rows();
     parents.dedup();
     // A copy of a partition that stands by itself is no broker's.
     parents.retain(|dir| dir.join(".lock").exists() || dir.join(META_PROPERTIES_FILE).exists());

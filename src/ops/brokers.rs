@@ -8,6 +8,7 @@ use tokio::task::JoinSet;
 use crate::cluster::{Side, nodes};
 use crate::{Result, in_sync};
 use logbus_client::{BrokerVersions, ClientError, Cluster, Target, Topics};
+use logbus_model::SortRows as _;
 use logbus_wire::api::ApiKey;
 use logbus_wire::messages::describe_cluster::DescribeClusterRequest;
 use logbus_wire::messages::describe_log_dirs::DescribeLogDirsRequest;
@@ -173,7 +174,7 @@ pub async fn api_versions(cluster: &Cluster, side: Side, only: Option<i32>) -> R
         return Ok(all);
     }
     let mut nodes = nodes(cluster, side, false).await?.nodes;
-    nodes.sort_by_key(|node| node.id);
+    nodes.sort_rows_by_key(|node| node.id);
     for node in nodes.into_iter().filter(|node| is_wanted(node.id)) {
         // Controllers are in no metadata: each is asked as a cluster of its own.
         let mut config = cluster.config().clone();

@@ -7,6 +7,7 @@ use serde::Serialize;
 
 use super::evidence::{Evidence, Missing};
 use super::quorum::Quorum;
+use logbus_model::SortRows as _;
 
 /// A broker that does not serve, and what follows from it.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
@@ -106,7 +107,7 @@ pub fn find<'a>(
         }
     }
     let mut found: Vec<Cause> = causes.into_values().collect();
-    found.sort_by_key(|cause| std::cmp::Reverse((cause.offline, cause.replicas)));
+    found.sort_rows_by_key(|cause| std::cmp::Reverse((cause.offline, cause.replicas)));
     found
 }
 

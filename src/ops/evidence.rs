@@ -16,7 +16,7 @@ use tokio::time::{Instant, sleep, timeout_at};
 
 use crate::Result;
 use logbus_client::{ClientError, Cluster, Metadata, Target, Topics};
-use logbus_model::ErrorCode;
+use logbus_model::{ErrorCode, SortRows as _};
 use logbus_wire::messages::describe_quorum::DescribeQuorumResponse;
 use logbus_wire::messages::metadata::MetadataRequest;
 
@@ -157,7 +157,7 @@ async fn silent(cluster: &Cluster, metadata: &Metadata) -> Vec<Missing> {
         });
     }
     let mut silent: Vec<Missing> = asked.join_all().await.into_iter().flatten().collect();
-    silent.sort_by_key(|missing| if let Missing::Broker { id, .. } = missing { *id } else { -1 });
+    silent.sort_rows_by_key(|missing| if let Missing::Broker { id, .. } = missing { *id } else { -1 });
     silent
 }
 

@@ -4,6 +4,7 @@ use serde::Serialize;
 
 use crate::{Refusal, Result};
 use logbus_client::{ClientError, Cluster, Target};
+use logbus_model::SortRows as _;
 use logbus_wire::messages::alter_client_quotas::{
     AlterClientQuotasRequest, AlterClientQuotasRequestEntityData, AlterClientQuotasRequestEntryData, OpData,
 };
@@ -97,7 +98,7 @@ pub async fn describe(cluster: &Cluster, filters: &[(EntityType, Filter)], exact
             Some(Part { kind, name: e.entity_name })
         };
         let mut entity: Vec<Part> = entry.entity.into_iter().filter_map(part).collect();
-        entity.sort();
+        entity.sort_rows();
         let values = entry.values.into_iter().map(|v| Quota { name: v.key, value: v.value }).collect();
         Quotas { entity, values }
     });

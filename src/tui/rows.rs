@@ -1,6 +1,7 @@
 //! The rows of each screen: those of the picture, filtered and in order. Pure; drawn by `view`, walked by `update`.
 //! `orders` says by what they are sorted.
 
+use logbus_model::SortRows as _;
 use logbus_watch::details::{Answer, ReadRecord, Setting};
 use logbus_watch::on_demand::{self, IncidentRow, MoveRow, QuorumRow, TransactionRow};
 use logbus_watch::rows::{self, BrokerRow, GroupRow, Health, OffsetRow, PartitionRow, Row, TopicRow};
@@ -142,7 +143,7 @@ fn arrange<R: Row>(model: &Model, screen: Screen, mut rows: Vec<R>, keys: &[Sort
     let sort = ui.sort[front.index()];
     let key = &keys[sort.column % keys.len()];
     // Samples are in order of name, and the sort is stable: equal rows do not dance.
-    rows.sort_by(|a, b| {
+    rows.sort_rows_by(|a, b| {
         let order = (key.compare)(a, b);
         if key.descending != sort.reversed { order.reverse() } else { order }
     });

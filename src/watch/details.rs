@@ -6,6 +6,7 @@ use std::time::{Duration, Instant};
 
 use super::rows::{Health, Row};
 use logbus_client::{At, ClientError, Cluster, Consumer, ConsumerConfig, Isolation, OffsetAt, StartAt};
+use logbus_model::SortRows as _;
 use logbus_ops::configs::{self, Resource, Source as Place};
 use logbus_ops::log_dirs::{self, LogDirDescription};
 
@@ -134,7 +135,7 @@ async fn settings(cluster: &Cluster, resource: Resource) -> Told<Vec<Setting>> {
     let own = entries.into_iter().filter(|entry| !matches!(entry.source, Place::Default | Place::Unknown));
     let mut own: Vec<Setting> =
         own.map(|entry| Setting { name: entry.name, value: entry.value, place: entry.source.word() }).collect();
-    own.sort_by(|a, b| a.name.cmp(&b.name));
+    own.sort_rows_by(|a, b| a.name.cmp(&b.name));
     Ok(own)
 }
 

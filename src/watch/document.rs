@@ -10,6 +10,7 @@ use super::findings::{findings, lacks};
 use super::partition::State;
 use super::rows::{self, BrokerRow, GroupRow, Health, PartitionRow, Row as _, TopicRow};
 use super::samples::BrokerStatus;
+use logbus_model::SortRows as _;
 use logbus_ops::times::rfc3339;
 
 /// So many partitions with something wrong are listed; the counts tell of all.
@@ -197,7 +198,7 @@ impl Picture {
         let groups: Vec<Group> = groups.into_iter().map(Group::from).collect();
         let mut partitions = rows::partitions(self);
         partitions.retain(|row| row.state != State::Ok);
-        partitions.sort_by_key(|row| std::cmp::Reverse(row.state));
+        partitions.sort_rows_by_key(|row| std::cmp::Reverse(row.state));
         partitions.truncate(LISTED);
         let levels = findings.iter().map(|f| f.level).chain(brokers.iter().map(|b| b.level));
         let levels = levels.chain(topics.iter().map(|t| t.level)).chain(groups.iter().map(|g| g.level));

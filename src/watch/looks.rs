@@ -10,6 +10,7 @@ use tokio::task::JoinSet;
 
 use super::details::{Answer, Question};
 use super::parts::{Look, Looked, Part};
+use logbus_model::SortRows as _;
 
 /// How long others are waited for once somebody is known to be silent: what they wait for may be the same silence.
 const GRACE: Duration = Duration::from_millis(700);
@@ -127,7 +128,7 @@ pub async fn look_at(source: &Arc<impl Source>, parts: Vec<Part>) -> Vec<Looked>
         all.push(looked);
     }
     // What a part adds to must be there before it.
-    all.sort_by_key(|looked| looked.part);
+    all.sort_rows_by_key(|looked| looked.part);
     all
 }
 

@@ -4,6 +4,7 @@ use std::collections::{BTreeSet, HashMap};
 
 use super::parts::{Brokers, ByPartition, Groups, Look, Node, Sizes};
 use super::samples::{BrokerSample, BrokerStatus, GroupOffset, GroupSample, Since, Snapshot, TopicSample, Waiting};
+use logbus_model::SortRows as _;
 
 /// What was there before, where somebody may want to tell of the difference.
 #[derive(Debug)]
@@ -86,7 +87,7 @@ impl Snapshot {
             });
             self.brokers.push(BrokerSample { id, standing: BrokerStatus::Fenced, out: Some(out), ..old });
         }
-        self.brokers.sort_by_key(|b| b.id);
+        self.brokers.sort_rows_by_key(|b| b.id);
     }
 
     fn take_partitions(&mut self, mut topics: Vec<TopicSample>, begun: i64) -> Before {

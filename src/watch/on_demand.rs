@@ -5,6 +5,7 @@ use std::collections::HashMap;
 use super::events::Incident;
 use super::picture::Picture;
 use super::rows::{Health, Row};
+use logbus_model::SortRows as _;
 use logbus_ops::quorum::Replica;
 use logbus_ops::reassign::progress::PartitionProgress;
 use logbus_ops::transactions::Described;
@@ -131,7 +132,7 @@ pub fn quorum(picture: &Picture) -> Vec<QuorumRow> {
     let voters = quorum.voters.iter().map(|replica| row(replica, "voter"));
     let mut rows: Vec<QuorumRow> =
         voters.chain(quorum.observers.iter().map(|replica| row(replica, "observer"))).collect();
-    rows.sort_by_key(|row| (row.role != "leader", row.role == "observer", row.replica.id));
+    rows.sort_rows_by_key(|row| (row.role != "leader", row.role == "observer", row.replica.id));
     rows
 }
 

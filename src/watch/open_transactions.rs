@@ -4,7 +4,7 @@ use tokio::task::JoinSet;
 
 use super::parts::{Gap, Transactions};
 use logbus_client::Cluster;
-use logbus_model::ErrorCode;
+use logbus_model::{ErrorCode, SortRows as _};
 use logbus_ops::Result;
 use logbus_ops::transactions::{self, ListFilter};
 
@@ -36,6 +36,6 @@ pub(super) async fn look(cluster: &Cluster) -> Result<Transactions> {
             Err(why) => found.gaps.push(Gap { broker: None, text: format!("details of transaction {id}: {why}") }),
         }
     }
-    found.open.sort_by(|a, b| a.transactional_id.cmp(&b.transactional_id));
+    found.open.sort_rows_by(|a, b| a.transactional_id.cmp(&b.transactional_id));
     Ok(found)
 }

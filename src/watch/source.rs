@@ -15,7 +15,7 @@ use super::open_transactions;
 use super::parts::{Brokers, ByPartition, Disk, Gap, Groups, Look, Node, Part, Sizes};
 use super::samples::{BrokerStatus, GroupOffset, GroupSample, PartitionSample, Since, TopicSample, Waiting};
 use logbus_client::{ClientConfig, Cluster, Isolation, Metadata, OffsetAt, Topics};
-use logbus_model::TimestampMs;
+use logbus_model::{SortRows as _, TimestampMs};
 use logbus_ops::cluster::{self, Side};
 use logbus_ops::configs::{self, Resource};
 use logbus_ops::evidence::{Evidence, Missing};
@@ -153,7 +153,7 @@ impl ClusterSource {
                 }
             }
         }
-        told.nodes.sort_by_key(|n| n.id);
+        told.nodes.sort_rows_by_key(|n| n.id);
         let silent = told.nodes.iter().filter(|n| n.standing == BrokerStatus::Silent).map(|n| n.id).collect();
         *self.away.lock() = Away { silent, controller: told.leaderless.is_some() };
         Ok(told)
@@ -242,7 +242,7 @@ impl ClusterSource {
                 Err(why) => samples.push(bare(group.group.clone(), why.to_string())),
             }
         }
-        samples.sort_by(|a, b| a.id.cmp(&b.id));
+        samples.sort_rows_by(|a, b| a.id.cmp(&b.id));
         self.groups.set(Arc::new(standing));
         Ok(Groups { groups: samples, told_by, gaps: silent.into_iter().map(gap).collect() })
     }

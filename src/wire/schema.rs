@@ -178,6 +178,7 @@ impl Nullable for String {
     fn encode_opt(value: Option<&Self>, out: &mut Writer, ctx: Ctx) {
         out.put_text(value.map(String::as_str), ctx.flexible);
     }
+    #[inline(never)]
     fn decode_opt(input: &mut Reader, ctx: Ctx) -> Result<Option<Self>, DecodeError> {
         input.text_len(ctx.flexible, false)?.map(|len| input.text(len)).transpose()
     }
@@ -200,6 +201,7 @@ impl Nullable for Bytes {
         out.put_array_len(value.map(Bytes::len), ctx.flexible);
         out.put(value.map(AsRef::as_ref).unwrap_or_default());
     }
+    #[inline(never)]
     fn decode_opt(input: &mut Reader, ctx: Ctx) -> Result<Option<Self>, DecodeError> {
         input.text_len(ctx.flexible, true)?.map(|len| input.bytes(len)).transpose()
     }
@@ -213,7 +215,7 @@ impl<T: Wire> Wire for Vec<T> {
         Self::decode_opt(input, ctx)?.ok_or_else(|| not_null(input.position()))
     }
     fn json(&self, ctx: Ctx) -> Value {
-        Value::Array(self.iter().map(|item| item.json(ctx)).collect())
+        json_array(self.len(), &|at| self[at].json(ctx))
     }
     fn error_codes(&self, _: bool, tell: &mut dyn FnMut(i16)) {
         self.iter().for_each(|item| item.error_codes(false, tell));
@@ -275,6 +277,45 @@ pub(crate) const fn names_error(field: &str) -> bool {
         }
         at == END.len()
     })
+}
+
+// What follows stands outside of the macro, so that it is compiled once and not for each of hundreds of structs.
+
+/// Appends tagged fields, in the order of their tags.
+#[inline(never)]
+pub(crate) fn put_tagged(out: &mut Writer, mut tagged: Vec<(u32, Writer)>) {
+    tagged.sort_unstable_by_key(|(tag, _)| *tag);
+    out.put_uvarint(tagged.len() as u32);
+    for (tag, body) in tagged {
+        out.put_uvarint(tag);
+        out.put_uvarint(body.len() as u32);
+        out.put(&body);
+    }
+}
+
+/// Gives each tagged field to `take`.
+#[inline(never)]
+pub(crate) fn read_tagged(
+    input: &mut Reader,
+    take: &mut dyn FnMut(u32, &mut Reader) -> Result<(), DecodeError>,
+) -> Result<(), DecodeError> {
+    for _ in 0..input.uvarint()? {
+        let tag = input.uvarint()?;
+        let len = input.uvarint()? as usize;
+        take(tag, &mut input.sub(len)?)?;
+    }
+    Ok(())
+}
+
+#[inline(never)]
+fn json_array(len: usize, item: &dyn Fn(usize) -> Value) -> Value {
+    Value::Array((0..len).map(item).collect())
+}
+
+/// Adds a field to a JSON object.
+#[inline(never)]
+pub(crate) fn put_json(map: &mut serde_json::Map<String, Value>, name: &str, value: &impl Wire, ctx: Ctx) {
+    map.insert(camel(name), value.json(ctx));
 }
 
 /// `throttle_time_ms` as JSON writes it: `throttleTimeMs`.
@@ -366,12 +407,10 @@ macro_rules! structs {
                             tagged.push((tag, body));
                         }
                     })*
-                    tagged.sort_by_key(|(tag, _)| *tag);
-                    out.put_uvarint(tagged.len() as u32);
-                    for (tag, body) in tagged {
-                        out.put_uvarint(tag);
-                        out.put_uvarint(body.len() as u32);
-                        out.put(&body);
+                    if tagged.is_empty() {
+                        out.put(&[0]);
+                    } else {
+                        $crate::schema::put_tagged(out, tagged);
                     }
                 }
             }
@@ -389,21 +428,18 @@ macro_rules! structs {
                     }
                 })*
                 if flexible {
-                    for _ in 0..input.uvarint()? {
-                        let tag = input.uvarint()?;
-                        let len = input.uvarint()? as usize;
-                        let mut body = input.sub(len)?;
+                    $crate::schema::read_tagged(input, &mut |tag, body| {
                         $({
                             const FIELD: $crate::schema::Field = field!($($($spec)*)?);
                             if let Some((own, versions)) = FIELD.tag
                                 && own == tag
                                 && versions.has(version)
                             {
-                                value.$field =
-                                    $crate::schema::Wire::decode(&mut body, FIELD.ctx(version, flexible))?;
+                                value.$field = $crate::schema::Wire::decode(body, FIELD.ctx(version, flexible))?;
                             }
                         })*
-                    }
+                        Ok(())
+                    })?;
                 }
                 Ok(value)
             }
@@ -416,8 +452,7 @@ macro_rules! structs {
                     if FIELD.inline(version)
                         || (FIELD.tagged(version) && self.$field != default!($ty $(, $value)?))
                     {
-                        let value = $crate::schema::Wire::json(&self.$field, FIELD.ctx(version, flexible));
-                        map.insert($crate::schema::camel(stringify!($field)), value);
+                        $crate::schema::put_json(&mut map, stringify!($field), &self.$field, FIELD.ctx(version, flexible));
                     }
                 })*
                 serde_json::Value::Object(map)

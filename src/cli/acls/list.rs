@@ -4,6 +4,7 @@ use super::{Resources, names, parse_principal, table};
 use crate::connect::{Connect, Controllers, block_on};
 use crate::error::{CliError, Exit};
 use crate::output::Listing;
+use logbus_model::SortRows as _;
 use logbus_ops::acls::{self, Acl, Filter, PatternType};
 
 /// List who may do what
@@ -38,7 +39,7 @@ impl Args {
             found.extend(block_on(acls::list(&cluster, side, filter))??);
         }
         found.retain(|acl| self.principals.is_empty() || self.principals.contains(&acl.entry.principal));
-        found.sort();
+        found.sort_rows();
         found.dedup();
         self.output.print("acls", &found, || names(&found), |_| table(&found))?;
         Ok(Exit::Done)

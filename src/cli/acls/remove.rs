@@ -4,6 +4,7 @@ use super::{Resources, line, names, parse_principal, table};
 use crate::connect::{Connect, Controllers, block_on};
 use crate::error::{CliError, Exit};
 use crate::output::{Output, say};
+use logbus_model::SortRows as _;
 use logbus_ops::acls::{self, Acl, Filter, Operation, PatternType, Permission};
 
 /// Remove entries; shows them, needs --yes to change anything
@@ -61,7 +62,7 @@ impl Args {
                 found.extend(block_on(acls::list(&cluster, side, filter))??);
             }
         }
-        found.sort();
+        found.sort_rows();
         found.dedup();
         if self.output.is_table() {
             let verb = if self.yes { "removed" } else { "would remove" };

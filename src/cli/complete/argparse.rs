@@ -4,6 +4,7 @@ use super::Candidate;
 use super::line::{Asked, Live, Values};
 use crate::kafka::grammar::argparse::{Argument, Parser, Takes};
 use crate::kafka::grammar::commands::Command;
+use logbus_model::SortRows as _;
 
 /// Finds what a line asks for; the tool's name is the first of at least two words.
 pub(super) fn asked(mut parser: &'static Parser, mut commands: &'static [Command], words: &[String]) -> Asked {
@@ -34,7 +35,7 @@ pub(super) fn asked(mut parser: &'static Parser, mut commands: &'static [Command
         }
     } else if word.starts_with('-') || (word.is_empty() && commands.is_empty()) {
         asked.fixed.extend(parser.arguments.iter().map(|a| Candidate::new(format!("--{}", name(a)), a.help)));
-        asked.fixed.sort_by(|a, b| a.value.cmp(&b.value));
+        asked.fixed.sort_rows_by(|a, b| a.value.cmp(&b.value));
     } else if commands.is_empty() {
         asked.values = Values::Files;
     } else {

@@ -11,6 +11,7 @@ use super::line::{Asked, Live};
 use crate::connect::{Connect, block_on};
 use logbus_client::{Cluster, Topics};
 use logbus_machine::profiles::Profiles;
+use logbus_model::SortRows as _;
 use logbus_ops::configs::{self, Resource};
 use logbus_ops::groups;
 
@@ -96,7 +97,7 @@ async fn ask(cluster: &Cluster, kind: Live, subject: Option<Resource>) -> Option
         }
         Live::Group => {
             let (mut found, _) = groups::list(cluster, &[], &[]).await.ok()?;
-            found.sort();
+            found.sort_rows();
             Some(found.into_iter().map(|group| Candidate::new(group.group, &group.state)).collect())
         }
         Live::Broker => {

@@ -3,6 +3,7 @@
 use super::Candidate;
 use super::line::{Asked, Live, Values};
 use crate::kafka::grammar::jopt::{Arg, Opt};
+use logbus_model::SortRows as _;
 
 /// Finds what a line asks for; the tool's name is the first of at least two words.
 pub(super) fn asked(options: &[Opt], words: &[String]) -> Asked {
@@ -33,7 +34,7 @@ pub(super) fn asked(options: &[Opt], words: &[String]) -> Asked {
         }
         _ if word.starts_with('-') || word.is_empty() => {
             let mut shown: Vec<_> = options.iter().filter(|opt| !opt.hidden).collect();
-            shown.sort_by_key(|opt| opt.name);
+            shown.sort_rows_by_key(|opt| opt.name);
             asked.fixed.extend(shown.iter().map(|opt| Candidate::new(format!("--{}", opt.name), opt.description)));
         }
         _ => asked.values = Values::Files,

@@ -6,7 +6,7 @@ use crate::error::{CliError, Exit};
 use crate::output::Listing;
 use crate::table::Table;
 use logbus_client::ClientError;
-use logbus_model::ErrorCode;
+use logbus_model::{ErrorCode, SortRows as _};
 use logbus_ops::OpsError;
 use logbus_ops::configs::{self, ConfigEntry, Source};
 
@@ -38,7 +38,7 @@ impl Args {
         if !self.all {
             entries.retain(|entry| entry.source != Source::Default);
         }
-        entries.sort_by(|a, b| a.name.cmp(&b.name));
+        entries.sort_rows_by(|a, b| a.name.cmp(&b.name));
         let names = || entries.iter().map(|e| e.name.clone()).collect();
         if entries.is_empty() && self.output.is_table() {
             note!("nothing is set there; --all shows the defaults");

@@ -13,6 +13,7 @@ use super::segments::signed;
 use crate::human;
 use crate::output::Output;
 use crate::table::Table;
+use logbus_model::SortRows as _;
 use logbus_offline::dump::{
     Activity, DumpError, Filter, ProducerActivity, TransactionActivity, TransactionEnd, cores, in_order,
 };
@@ -96,7 +97,7 @@ fn rows<T>(
         rows.extend(of(activity).into_iter().map(|row| In { partition: partition.clone(), row }));
     }
     // Stable, so that within a partition the order stays.
-    rows.sort_by_key(|row| order(&row.row));
+    rows.sort_rows_by_key(|row| order(&row.row));
     rows
 }
 

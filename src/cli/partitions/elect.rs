@@ -5,7 +5,7 @@ use crate::error::{CliError, Exit};
 use crate::output::{Output, say};
 use crate::table::Table;
 use logbus_client::{Cluster, Topics};
-use logbus_model::ErrorCode;
+use logbus_model::{ErrorCode, SortRows as _};
 use logbus_ops::elections::{self, Election, ElectionOutcome, ElectionType};
 
 /// Elect leaders: the preferred replicas, or any that are left
@@ -45,7 +45,7 @@ impl Args {
                 elections::elect(&cluster, kind, wanted.as_deref()).await?
             })
         })??;
-        elections.sort_by(|a, b| (&a.topic, a.partition).cmp(&(&b.topic, b.partition)));
+        elections.sort_rows_by(|a, b| (&a.topic, a.partition).cmp(&(&b.topic, b.partition)));
         let is_led = |e: &&Election| matches!(e.outcome, ElectionOutcome::Elected | ElectionOutcome::WouldElect);
         let led = elections.iter().filter(is_led).count();
         let names = || elections.iter().filter(is_led).map(|e| format!("{}:{}", e.topic, e.partition)).collect();

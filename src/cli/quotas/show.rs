@@ -5,6 +5,7 @@ use crate::connect::Connect;
 use crate::error::{CliError, Exit};
 use crate::output::Listing;
 use crate::table::Table;
+use logbus_model::SortRows as _;
 use logbus_ops::quotas::{self, EntityType, Filter, Part, Quotas};
 
 /// List quotas and who they are for
@@ -30,7 +31,7 @@ pub struct DescribeArgs {
 impl ListArgs {
     pub(super) fn run(self) -> Result<Exit, CliError> {
         let mut all = self.connect.run(|cluster| async move { quotas::describe(&cluster, &[], false).await })?;
-        all.sort_by(|a, b| a.entity.cmp(&b.entity));
+        all.sort_rows_by(|a, b| a.entity.cmp(&b.entity));
         print(self.output, all)
     }
 }
@@ -53,7 +54,7 @@ fn print(output: Listing, mut all: Vec<Quotas>) -> Result<Exit, CliError> {
         note!("there are no quotas; `logbus quotas set --user NAME producer_byte_rate=BYTES` makes one");
         return Ok(Exit::Done);
     }
-    all.iter_mut().for_each(|quotas| quotas.values.sort_by(|a, b| a.name.cmp(&b.name)));
+    all.iter_mut().for_each(|quotas| quotas.values.sort_rows_by(|a, b| a.name.cmp(&b.name)));
     let names = || all.iter().map(|quotas| shown(&quotas.entity)).collect();
     output.print("quotas", &all, names, |_| table(&all))?;
     Ok(Exit::Done)

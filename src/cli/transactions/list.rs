@@ -7,6 +7,7 @@ use crate::error::{CliError, Exit};
 use crate::human;
 use crate::output::Listing;
 use crate::table::Table;
+use logbus_model::SortRows as _;
 use logbus_ops::transactions::{self, ListFilter, Told};
 
 /// List transactional ids with their state
@@ -37,7 +38,7 @@ impl Args {
         };
         let Told { mut listed, silent } =
             self.connect.run(|cluster| async move { transactions::list(&cluster, &filter).await })?;
-        listed.sort_by(|a, b| a.transactional_id.cmp(&b.transactional_id));
+        listed.sort_rows_by(|a, b| a.transactional_id.cmp(&b.transactional_id));
         let names = || listed.iter().map(|t| t.transactional_id.clone()).collect();
         self.output.print("transactions", &listed, names, |_| {
             let mut table = Table::new(&["TRANSACTIONAL ID", "STATE", ">PRODUCER", ">COORDINATOR"]);

@@ -4,6 +4,7 @@ use crate::connect::Connect;
 use crate::error::{CliError, Exit};
 use crate::output::Listing;
 use crate::table::Table;
+use logbus_model::SortRows as _;
 use logbus_ops::scram;
 
 /// List users and their credentials
@@ -46,7 +47,7 @@ impl Args {
                 }
             }
         }
-        rows.sort_by(|a, b| a.user.cmp(&b.user));
+        rows.sort_rows_by(|a, b| a.user.cmp(&b.user));
         if rows.is_empty() && refused == 0 && self.output.is_table() {
             note!("there are no users; `logbus users set-scram NAME` adds one");
             return Ok(Exit::Done);

@@ -9,7 +9,7 @@ use super::error::{At as _, LocalError};
 use logbus_config::{BrokerConfig, Role};
 use logbus_log::files::MetaProperties;
 use logbus_log::storage::{FormatRequest, format_storage};
-use logbus_model::{BrokerId, Properties, TimestampMs, Uuid};
+use logbus_model::{BrokerId, Properties, SortRows as _, TimestampMs, Uuid};
 
 /// A node's settings file.
 pub(super) const PROPERTIES: &str = "server.properties";
@@ -108,7 +108,7 @@ pub fn nodes(dir: &Path) -> Result<Vec<Node>, LocalError> {
             found.push(Node::read(&path)?);
         }
     }
-    found.sort_by_key(|node| node.id);
+    found.sort_rows_by_key(|node| node.id);
     Ok(found)
 }
 

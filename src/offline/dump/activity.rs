@@ -6,6 +6,7 @@ use std::path::Path;
 use serde::Serialize;
 
 use super::{Batch, Control, DECOMPRESSED_LIMIT, DumpError, Entries, Filter, control_record};
+use logbus_model::SortRows as _;
 use logbus_wire::batch::BatchHeader;
 
 /// What one producer wrote.
@@ -210,14 +211,14 @@ impl Activity {
     /// The producers, those with an open transaction first, then by where they began.
     pub fn producers(self) -> Vec<ProducerActivity> {
         let mut all: Vec<_> = self.producers.into_values().collect();
-        all.sort_by_key(|p| (p.open_since.is_none(), p.open_since, p.first_offset));
+        all.sort_rows_by_key(|p| (p.open_since.is_none(), p.open_since, p.first_offset));
         all
     }
 
     /// The transactions, the open ones first, then in the order in which they ended.
     pub fn transactions(self) -> Vec<TransactionActivity> {
         let mut all: Vec<_> = self.open.into_values().collect();
-        all.sort_by_key(|t| t.first_offset);
+        all.sort_rows_by_key(|t| t.first_offset);
         all.extend(self.ended);
         all
     }

@@ -6,6 +6,7 @@ use std::path::{Component, Path, PathBuf};
 use regex::Regex;
 
 use logbus_log::files::parse_dir_name;
+use logbus_model::SortRows as _;
 
 /// The `.log` files of a directory with their base offsets, in order.
 ///
@@ -20,7 +21,7 @@ pub fn segments(directory: &Path) -> io::Result<Vec<(PathBuf, i64)>> {
             logs.push((path, base));
         }
     }
-    logs.sort_by_key(|(_, base)| *base);
+    logs.sort_rows_by_key(|(_, base)| *base);
     Ok(logs)
 }
 
@@ -40,7 +41,7 @@ pub fn partitions(directory: &Path) -> io::Result<Vec<PathBuf>> {
             found.push((partition.topic.as_str().to_owned(), partition.partition, path));
         }
     }
-    found.sort();
+    found.sort_rows();
     Ok(found.into_iter().map(|(_, _, path)| path).collect())
 }
 
@@ -78,7 +79,7 @@ pub fn expand(pattern: &Path) -> io::Result<Vec<PathBuf>> {
         found = next;
     }
     found.retain(|path| path.exists());
-    found.sort();
+    found.sort_rows();
     if found.is_empty() {
         return Err(io::Error::new(io::ErrorKind::NotFound, "nothing goes by this pattern"));
     }

@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 use super::state::History;
 use crate::dump::segments;
 use crate::metadata_tree::{TreeError, each_batch};
+use logbus_model::SortRows as _;
 
 /// The directory of the metadata log in `metadata.log.dir`.
 const METADATA: &str = "__cluster_metadata-0";
@@ -75,7 +76,7 @@ fn files(path: &Path) -> Result<Vec<PathBuf>, HistoryError> {
             snapshots.push((end, file));
         }
     }
-    snapshots.sort();
+    snapshots.sort_rows();
     let first = logs.first().map(|(_, base)| *base);
     let snapshot = match first {
         Some(0) => None,

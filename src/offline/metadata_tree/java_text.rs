@@ -1,6 +1,6 @@
 //! Registrations as the records' Java classes print themselves (`toString`).
 
-use logbus_model::Uuid;
+use logbus_model::{SortRows as _, Uuid};
 use logbus_wire::records::metadata::{
     AccessControlEntryRecord, DelegationTokenRecord, PartitionRecord, RegisterBrokerRecord, RegisterControllerRecord,
     UserScramCredentialRecord,
@@ -23,7 +23,7 @@ fn security_protocol(id: i16) -> &'static str {
 
 fn endpoints<'a>(all: impl Iterator<Item = (&'a str, i16, &'a str, u16)>) -> String {
     let mut all: Vec<_> = all.collect();
-    all.sort_by_key(|(name, ..)| *name);
+    all.sort_rows_by_key(|(name, ..)| *name);
     let text = all.iter().map(|(name, protocol, host, port)| {
         let protocol = security_protocol(*protocol);
         format!("Endpoint(listenerName='{name}', securityProtocol={protocol}, host='{host}', port={port})")

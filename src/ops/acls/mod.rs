@@ -12,6 +12,7 @@ use serde::Serialize;
 use super::cluster::{self, Side};
 use crate::{Refusal, Result};
 use logbus_client::{ClientError, Cluster, Target};
+use logbus_model::SortRows as _;
 use logbus_wire::messages::create_acls::{AclCreation, CreateAclsRequest};
 use logbus_wire::messages::delete_acls::{DeleteAclsFilter, DeleteAclsRequest};
 use logbus_wire::messages::describe_acls::DescribeAclsRequest;
@@ -170,7 +171,7 @@ pub async fn list(cluster: &Cluster, side: Side, filter: &Filter) -> Result<Vec<
             },
         }));
     }
-    found.sort();
+    found.sort_rows();
     found.dedup();
     Ok(found)
 }

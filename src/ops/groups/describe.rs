@@ -9,7 +9,7 @@ use super::ListedGroup;
 use super::place::place;
 use crate::Result;
 use logbus_client::{At, ClientError, Cluster, Target, Topics, assignor};
-use logbus_model::ErrorCode;
+use logbus_model::{ErrorCode, SortRows as _};
 use logbus_wire::messages::consumer_group_describe::{self, Assignment, ConsumerGroupDescribeRequest};
 use logbus_wire::messages::describe_groups::{self, DescribeGroupsRequest};
 
@@ -153,7 +153,7 @@ impl DescribedGroup {
     pub(super) fn at(mut self, (coordinator, address): (i32, String)) -> DescribedGroup {
         self.coordinator = coordinator;
         self.coordinator_address = address;
-        self.members.sort_by(|a, b| a.id.cmp(&b.id));
+        self.members.sort_rows_by(|a, b| a.id.cmp(&b.id));
         self
     }
 }
@@ -164,7 +164,7 @@ fn flatten(assignment: Assignment) -> Vec<At> {
         .into_iter()
         .flat_map(|t| t.partitions.into_iter().map(move |p| (t.topic_name.clone(), p)))
         .collect();
-    all.sort();
+    all.sort_rows();
     all
 }
 
@@ -208,7 +208,7 @@ pub async fn describe_listed(
         Ok(group) => group.state != "Dead",
         Err(e) => e.code() != Some(ErrorCode::GroupIdNotFound),
     });
-    described.sort_by(|(a, _), (b, _)| a.cmp(b));
+    described.sort_rows_by(|(a, _), (b, _)| a.cmp(b));
     Ok(described)
 }
 

@@ -7,7 +7,7 @@ use tokio::task::JoinSet;
 
 use crate::{Refusal, Result};
 use logbus_client::{ClientError, Cluster, Target, Topics};
-use logbus_model::ErrorCode;
+use logbus_model::{ErrorCode, SortRows as _};
 use logbus_wire::messages::list_groups::{ListGroupsRequest, ListGroupsResponse};
 
 /// A group in a list.
@@ -37,7 +37,7 @@ pub async fn list(
     types: &[String],
 ) -> Result<(Vec<ListedGroup>, Vec<(i32, Refusal)>)> {
     let (mut groups, silent) = list_as_answered(cluster, states, types).await?;
-    groups.sort();
+    groups.sort_rows();
     Ok((groups, silent))
 }
 
@@ -58,7 +58,7 @@ pub async fn list_as_answered(
         asked.spawn(async move { (broker, cluster.request(Target::Broker(broker), &request).await) });
     }
     let mut answers: Vec<(i32, Result<ListGroupsResponse, ClientError>)> = asked.join_all().await;
-    answers.sort_by_key(|(broker, _)| *broker);
+    answers.sort_rows_by_key(|(broker, _)| *broker);
     let (mut groups, mut silent) = (Vec::new(), Vec::new());
     for (broker, answer) in answers {
         match answer {

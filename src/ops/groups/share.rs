@@ -8,7 +8,7 @@ use super::reset::{self, ResetPlan, ResetTo, Scope};
 use super::{DescribedGroup, Member};
 use crate::{OpsError, Outcome, Refusal, Result};
 use logbus_client::{At, ClientError, Cluster, Target};
-use logbus_model::ErrorCode;
+use logbus_model::{ErrorCode, SortRows as _};
 use logbus_wire::messages::alter_share_group_offsets::{
     AlterShareGroupOffsetsRequest, AlterShareGroupOffsetsRequestPartition, AlterShareGroupOffsetsRequestTopic,
 };
@@ -57,7 +57,7 @@ fn described(group: share_group_describe::DescribedGroup) -> DescribedGroup {
         let topics = m.assignment.topic_partitions.into_iter();
         let mut assignment: Vec<At> =
             topics.flat_map(|t| t.partitions.into_iter().map(move |p| (t.topic_name.clone(), p))).collect();
-        assignment.sort();
+        assignment.sort_rows();
         Member {
             id: m.member_id,
             instance_id: None,
@@ -115,7 +115,7 @@ fn offsets_of(group: DescribeShareGroupOffsetsResponseGroup) -> Vec<StartOffset>
             })
         })
         .collect();
-    all.sort_by(|a, b| (&a.topic, a.partition).cmp(&(&b.topic, b.partition)));
+    all.sort_rows_by(|a, b| (&a.topic, a.partition).cmp(&(&b.topic, b.partition)));
     all
 }
 

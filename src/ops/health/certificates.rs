@@ -8,7 +8,7 @@ use tokio::task::JoinSet;
 use super::Level;
 use logbus_client::security::{Certificate, CertificateProblem, TlsFailure, moment};
 use logbus_client::{Broker, Cluster};
-use logbus_model::TimestampMs;
+use logbus_model::{SortRows as _, TimestampMs};
 
 /// So long before its end a certificate is worth a warning.
 pub const SOON: Duration = Duration::from_secs(14 * DAY as u64);
@@ -70,7 +70,7 @@ pub(super) async fn look(cluster: &Cluster, brokers: impl Iterator<Item = Broker
         });
     }
     let mut seen: Vec<Seen> = looks.join_all().await.into_iter().flatten().collect();
-    seen.sort_by_key(|seen| seen.broker);
+    seen.sort_rows_by_key(|seen| seen.broker);
     Some(seen)
 }
 

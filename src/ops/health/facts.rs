@@ -18,7 +18,7 @@ use crate::reassign::requests::{Moving, moving};
 use crate::transactions;
 use crate::{Result, in_sync};
 use logbus_client::{At, Cluster, Isolation, Metadata, OffsetAt, Target, Topics};
-use logbus_model::{ErrorCode, TimestampMs};
+use logbus_model::{ErrorCode, SortRows as _, TimestampMs};
 use logbus_wire::messages::describe_configs::{DescribeConfigsRequest, DescribeConfigsResource};
 use logbus_wire::messages::metadata::MetadataRequest;
 
@@ -298,7 +298,7 @@ async fn probe(cluster: &Cluster, brokers: &[i32], sample: Duration) -> BTreeMap
                     tokio::time::sleep(Duration::from_millis(10)).await;
                 }
             }
-            times.sort_by(f64::total_cmp);
+            times.sort_rows_by(f64::total_cmp);
             (id, times)
         });
     }

@@ -7,6 +7,7 @@ use crate::causes::Cause;
 use crate::evidence::Missing;
 use crate::transactions::HeldBack;
 use logbus_client::At;
+use logbus_model::SortRows as _;
 
 /// Things named in a detail before the rest is only counted.
 const NAMED: usize = 5;
@@ -324,7 +325,7 @@ fn ending_certificates(facts: &Facts, limits: &Limits) -> Option<Check> {
     if seen.is_empty() {
         return Some(unknown(NAME, 0.0, Unit::Count, "no broker showed one"));
     }
-    ending.sort();
+    ending.sort_rows();
     let worst = ending.first().map_or(Level::Ok, |(level, _)| *level);
     let mut check = count(NAME, ending.len(), 0, listed(ending.into_iter().map(|(_, words)| words)));
     check.level = worst;

@@ -17,6 +17,7 @@ pub use judge::judge;
 
 use crate::Result;
 use logbus_client::Cluster;
+use logbus_model::SortRows as _;
 
 /// What is too much. What is above the limit fails.
 #[derive(Clone, Copy, Debug, PartialEq)]
@@ -130,7 +131,7 @@ pub struct Check {
 pub async fn check(cluster: &Cluster, look: Look, limits: &Limits) -> Result<Vec<Check>> {
     let facts = gather(cluster, look).await?;
     let mut checks = judge(&facts, limits);
-    checks.sort_by_key(|check| check.level);
+    checks.sort_rows_by_key(|check| check.level);
     Ok(checks)
 }
 

@@ -19,7 +19,7 @@ use crate::groups::{self, DescribedGroup, ListedGroup, PartitionLag};
 use crate::transactions::HeldBack;
 use crate::{OpsError, Result};
 use logbus_client::{At, Cluster, Isolation, OffsetAt};
-use logbus_model::TimestampMs;
+use logbus_model::{SortRows as _, TimestampMs};
 
 pub use waiting::{Next, since as waiting_since};
 
@@ -294,7 +294,7 @@ fn find<'a>(rows: &'a [PartitionLag], wanted: &PartitionLag) -> Option<&'a Parti
 fn worst(partitions: &[JudgedPartition]) -> (Verdict, Vec<i32>) {
     let severity = partitions.iter().map(|p| p.verdict.severity()).max().unwrap_or(0);
     let mut alike: Vec<&JudgedPartition> = partitions.iter().filter(|p| p.verdict.severity() == severity).collect();
-    alike.sort_by_key(|p| std::cmp::Reverse(p.lag));
+    alike.sort_rows_by_key(|p| std::cmp::Reverse(p.lag));
     let verdict = alike.first().map_or(Verdict::Ok, |p| p.verdict.clone());
     if alike.len() == partitions.len() && !(verdict.has_figure() && partitions.len() > 1) {
         return (verdict, Vec::new());

@@ -5,6 +5,7 @@ use std::time::{Duration, Instant};
 
 use crate::groups::PartitionLag;
 use logbus_client::{At, Cluster, Consumer, ConsumerConfig, Peeked, StartAt};
+use logbus_model::SortRows as _;
 
 /// Partitions whose next record is read where its time cannot be had for less: those that are the furthest behind.
 const READ_AT_MOST: usize = 200;
@@ -52,7 +53,7 @@ pub async fn since(cluster: &Cluster, groups: &[Vec<PartitionLag>]) -> Vec<BTree
     let mut found = peek(cluster, &behind).await;
     behind.retain(|place, _| !found.contains_key(place));
     let mut missing: Vec<(Place, i64)> = behind.into_iter().collect();
-    missing.sort_by_key(|(_, lag)| std::cmp::Reverse(*lag));
+    missing.sort_rows_by_key(|(_, lag)| std::cmp::Reverse(*lag));
     let mut places: BTreeMap<At, i64> = BTreeMap::new();
     for ((at, next), _) in missing.into_iter().take(READ_AT_MOST) {
         places.entry(at).or_insert(next);

@@ -10,7 +10,7 @@ use super::state::Read;
 use crate::acls::{Acl, Entry};
 use crate::configs::Resource;
 use crate::topics::NewTopic;
-use logbus_model::ScramMechanism;
+use logbus_model::{ScramMechanism, SortRows as _};
 
 /// What is done to a thing.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
@@ -132,7 +132,7 @@ pub fn diff(wanted: &Declared, read: &Read, prune: bool) -> Vec<Change> {
             change.impossible = Some("it is a secret, which cannot be compared".into());
         }
     }
-    changes.sort_by(|a, b| (a.kind, &a.name, a.action).cmp(&(b.kind, &b.name, b.action)));
+    changes.sort_rows_by(|a, b| (a.kind, &a.name, a.action).cmp(&(b.kind, &b.name, b.action)));
     changes
 }
 

@@ -3,6 +3,7 @@
 use super::spec::{DeclaredQuota, Quota};
 use crate::Result;
 use logbus_client::{ClientError, Cluster, Target};
+use logbus_model::SortRows as _;
 use logbus_wire::messages::alter_client_quotas::{
     AlterClientQuotasRequest, AlterClientQuotasRequestEntityData, AlterClientQuotasRequestEntryData, OpData,
 };
@@ -18,7 +19,7 @@ pub(super) async fn read(cluster: &Cluster) -> Result<Vec<DeclaredQuota>> {
         limits: entry.values.into_iter().map(|value| (value.key, value.value)).collect(),
     };
     let mut found: Vec<DeclaredQuota> = answer.entries.unwrap_or_default().into_iter().map(quota).collect();
-    found.sort_by(|a, b| a.entity.cmp(&b.entity));
+    found.sort_rows_by(|a, b| a.entity.cmp(&b.entity));
     Ok(found)
 }
 

@@ -11,6 +11,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::layout::Layout;
 use super::plan::{Draft, Plan, PlanError};
 use logbus_client::At;
+use logbus_model::SortRows as _;
 
 /// What a step costs: distance from even counts first, then bytes, then replicas, then leaders moved.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
@@ -214,7 +215,7 @@ fn best_exchange(draft: &Draft<'_>, full: i32, empty: i32, gap: u64) -> Option<(
         may.collect()
     };
     let mut smaller = only(empty, full);
-    smaller.sort_by_key(|(at, bytes)| (*bytes, *at));
+    smaller.sort_rows_by_key(|(at, bytes)| (*bytes, *at));
     let mut best: Option<(u64, &At, &At)> = None;
     for (out, bytes) in only(full, empty) {
         // The wanted partner is smaller by half the gap; only its two neighbours in size can be the nearest.

@@ -9,6 +9,7 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use super::layout::Layout;
 use super::plan::Plan;
 use logbus_client::At;
+use logbus_model::SortRows as _;
 
 /// The plan with the replicas of all partitions in an order that evens out preferred leaders over live brokers.
 pub fn even_leaders(layout: &Layout, plan: &Plan) -> Plan {
@@ -39,7 +40,7 @@ pub fn even_leaders(layout: &Layout, plan: &Plan) -> Plan {
 /// Partitions and their next leaders, from a broker with the most leaderships that can pass one on to one with fewer.
 fn next_path(layout: &Layout, now: &BTreeMap<At, Vec<i32>>, leads: &BTreeMap<i32, usize>) -> Option<Vec<(At, i32)>> {
     let mut most: Vec<(usize, i32)> = leads.iter().map(|(id, count)| (*count, *id)).collect();
-    most.sort_by_key(|(count, id)| (std::cmp::Reverse(*count), *id));
+    most.sort_rows_by_key(|(count, id)| (std::cmp::Reverse(*count), *id));
     most.into_iter().find_map(|(count, from)| {
         let reached = reach(layout, now, from);
         let to = |id: &i32| leads.get(id).copied().unwrap_or(0);

@@ -12,6 +12,7 @@ use serde::Serialize;
 use super::layout::Layout;
 use crate::OpsError;
 use logbus_client::At;
+use logbus_model::SortRows as _;
 
 /// A partition that gets other replicas, or the same ones in another order.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
@@ -215,7 +216,7 @@ impl<'a> Draft<'a> {
 
     fn largest_first(&self) -> Vec<At> {
         let mut order: Vec<(&At, u64)> = self.layout.partitions.iter().map(|(at, p)| (at, p.bytes)).collect();
-        order.sort_by_key(|(at, bytes)| (Reverse(*bytes), *at));
+        order.sort_rows_by_key(|(at, bytes)| (Reverse(*bytes), *at));
         order.into_iter().map(|(at, _)| at.clone()).collect()
     }
 

@@ -7,7 +7,7 @@ use serde::Serialize;
 use crate::configs::{self, ConfigEntry, Resource};
 use crate::{Refusal, Result};
 use logbus_client::{Cluster, Target, Topics};
-use logbus_model::{ErrorCode, Uuid};
+use logbus_model::{ErrorCode, SortRows as _, Uuid};
 use logbus_wire::messages::describe_topic_partitions::{
     DescribeTopicPartitionsRequest, DescribeTopicPartitionsRequestCursor, TopicRequest,
 };
@@ -155,7 +155,7 @@ type Found = BTreeMap<String, Result<DescribedTopic, Refusal>>;
 async fn by_pages(cluster: &Cluster, names: &[String], page: i32) -> Result<Found> {
     let mut found = Found::new();
     let mut sorted: Vec<&String> = names.iter().collect();
-    sorted.sort();
+    sorted.sort_rows();
     let mut cursor: Option<DescribeTopicPartitionsRequestCursor> = None;
     loop {
         let from = cursor.as_ref().map(|c| c.topic_name.clone());
@@ -194,7 +194,7 @@ async fn by_pages(cluster: &Cluster, names: &[String], page: i32) -> Result<Foun
             });
             if let Ok(topic) = topic {
                 topic.partitions.extend(partitions);
-                topic.partitions.sort_by_key(|p| p.partition);
+                topic.partitions.sort_rows_by_key(|p| p.partition);
                 topic.partitions.dedup_by_key(|p| p.partition);
             }
         }

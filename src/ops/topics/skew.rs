@@ -8,7 +8,7 @@ use serde::Serialize;
 use super::{Written, rates};
 use crate::Result;
 use logbus_client::{At, Cluster, Consumer, ConsumerConfig, Isolation, OffsetAt, StartAt, Topics};
-use logbus_model::TimestampMs;
+use logbus_model::{SortRows as _, TimestampMs};
 
 /// Longest time for reading the sample.
 const LONGEST: Duration = Duration::from_secs(60);
@@ -178,7 +178,7 @@ fn most_frequent(counts: HashMap<Option<Vec<u8>>, BTreeMap<i32, u64>>, wanted: u
         records: by_partition.values().sum(),
     };
     let mut keys: Vec<HotKey> = counts.into_iter().map(hot).collect();
-    keys.sort_by(|a, b| b.records.cmp(&a.records).then_with(|| a.key.cmp(&b.key)));
+    keys.sort_rows_by(|a, b| b.records.cmp(&a.records).then_with(|| a.key.cmp(&b.key)));
     keys.truncate(wanted);
     keys
 }

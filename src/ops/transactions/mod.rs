@@ -16,6 +16,7 @@ use tokio::task::JoinSet;
 
 use crate::Result;
 use logbus_client::{At, ClientError, Cluster, Target, Topics};
+use logbus_model::SortRows as _;
 use logbus_wire::api::ApiKey;
 use logbus_wire::messages::describe_transactions::DescribeTransactionsRequest;
 use logbus_wire::messages::list_transactions::ListTransactionsRequest;
@@ -77,7 +78,7 @@ pub async fn list(cluster: &Cluster, filter: &ListFilter) -> Result<Told> {
         asked.spawn(async move { (broker, list_of(&cluster, broker, &filter).await) });
     }
     let mut answers = asked.join_all().await;
-    answers.sort_by_key(|(broker, _)| *broker);
+    answers.sort_rows_by_key(|(broker, _)| *broker);
     let mut told = Told::default();
     for (broker, answer) in answers {
         match answer {

@@ -9,6 +9,7 @@ use super::super::text::shorten;
 use super::header::{controls, section};
 use super::theme::Theme;
 use super::{findings as causes, groups, topics};
+use logbus_model::SortRows as _;
 use logbus_watch::events::Incident;
 use logbus_watch::findings::findings;
 use logbus_watch::format;
@@ -55,7 +56,7 @@ pub(super) fn draw(model: &Model, shown: Shown, theme: &Theme, area: Rect, buf: 
 }
 
 fn draw_topics(mut rows: Vec<TopicRow>, theme: &Theme, area: Rect, buf: &mut Buffer) {
-    rows.sort_by(|a, b| b.rate_in.partial_cmp(&a.rate_in).unwrap_or(std::cmp::Ordering::Equal));
+    rows.sort_rows_by(|a, b| b.rate_in.partial_cmp(&a.rate_in).unwrap_or(std::cmp::Ordering::Equal));
     let body = section(&format!("Topics ({})", rows.len()), "busiest first", theme, area, buf);
     topics::table(&rows, None, theme, body, buf);
 }

@@ -7,6 +7,7 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use crate::samples::{BrokerSample, GroupOffset, GroupSample, PartitionSample, TopicSample};
+use logbus_model::SortRows as _;
 
 /// Something that has one place in its list.
 pub trait Keyed {
@@ -79,5 +80,5 @@ pub fn deserialize<'de, T: Keyed + Deserialize<'de>, D: Deserializer<'de>>(from:
 
 /// Puts a list in order.
 pub(super) fn sort<T: Keyed>(list: &mut [T]) {
-    list.sort_by(|a, b| a.place().cmp(&b.place()));
+    list.sort_rows_by(|a, b| a.place().cmp(&b.place()));
 }

@@ -7,7 +7,7 @@
 use crate::kafka::answer;
 use std::fmt;
 
-use logbus_model::java_string_hash;
+use logbus_model::{SortRows as _, java_string_hash};
 
 /// One option of a tool. Built with [`Opt::flag`], [`Opt::required`] and [`Opt::optional`].
 #[derive(Clone, Copy, Debug)]
@@ -227,7 +227,7 @@ impl Options {
             .map(|opt| opt.name)
             .collect();
         // Named in the order in which Java's hash map of rules yields them.
-        lonely.sort_by_key(|name| {
+        lonely.sort_rows_by_key(|name| {
             let hash = java_string_hash(name).wrapping_add(31) as u32;
             (hash ^ (hash >> 16)) & 15
         });

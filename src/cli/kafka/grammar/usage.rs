@@ -5,6 +5,7 @@ use std::io::{self, Write};
 
 use crate::kafka::answer;
 use crate::kafka::grammar::jopt::{Arg, Opt, OptionError, Options};
+use logbus_model::SortRows as _;
 
 /// The options that every tool has (`CommandDefaultOptions`).
 pub const HELP: Opt = Opt::flag("help", "Show this table.");
@@ -182,7 +183,7 @@ pub fn print_table(table: &[Opt], out: &mut dyn Write) -> io::Result<()> {
     let mut rows =
         vec![("Option".to_owned(), "Description".to_owned()), ("------".to_owned(), "-----------".to_owned())];
     let mut shown: Vec<&Opt> = table.iter().filter(|opt| !opt.hidden).collect();
-    shown.sort_by_key(|opt| opt.name);
+    shown.sort_rows_by_key(|opt| opt.name);
     rows.extend(shown.into_iter().map(|opt| (left_cell(opt), right_cell(opt))));
     let widest = |cell: fn(&(String, String)) -> &String, rows: &[(String, String)]| {
         rows.iter().flat_map(|row| cell(row).split('\n')).map(|line| line.chars().count()).max().unwrap_or(0)

@@ -5,6 +5,7 @@ use std::io::{self, Write};
 
 use crate::kafka::grammar::usage::Streams;
 use logbus_client::At;
+use logbus_model::SortRows as _;
 use logbus_ops::groups::{DescribedGroup, ListedGroup, Member, PartitionLag};
 
 const NOTHING: &str = "-";
@@ -160,7 +161,7 @@ pub(in crate::kafka) fn print_offsets(
 /// Members with most partitions first, each with its own in order; then what nobody has.
 fn in_order<'a>(group: &DescribedGroup, rows: &'a [PartitionLag]) -> Vec<&'a PartitionLag> {
     let mut owners: Vec<usize> = (0..group.members.len()).collect();
-    owners.sort_by_key(|&index| std::cmp::Reverse(group.members[index].assignment.len()));
+    owners.sort_rows_by_key(|&index| std::cmp::Reverse(group.members[index].assignment.len()));
     let mut ordered: Vec<&PartitionLag> =
         owners.into_iter().flat_map(|owner| rows.iter().filter(move |row| row.member == Some(owner))).collect();
     ordered.extend(rows.iter().filter(|row| row.member.is_none()));
@@ -298,7 +299,7 @@ pub(in crate::kafka) fn print_reset(groups: &[(String, Vec<(At, i64)>)], out: &m
 pub(in crate::kafka) fn print_deleted(results: BTreeMap<At, Option<String>>, out: &mut dyn Write) -> io::Result<()> {
     let width = widest(15, results.keys().map(|(topic, _)| topic.as_str()));
     let mut rows: Vec<(At, Option<String>)> = results.into_iter().collect();
-    rows.sort_by_key(|((topic, partition), _)| format!("{topic}{partition}"));
+    rows.sort_rows_by_key(|((topic, partition), _)| format!("{topic}{partition}"));
     write!(out, "\n{:width$} {:<10} {:<15}", "TOPIC", "PARTITION", "STATUS")?;
     for ((topic, partition), error) in rows {
         let partition = if partition >= 0 { partition.to_string() } else { NOTHING.to_owned() };

@@ -6,6 +6,7 @@ use std::io::{self, Write};
 use crate::kafka::cluster::Failure;
 use crate::kafka::grammar::usage::Streams;
 use logbus_client::At;
+use logbus_model::SortRows as _;
 use logbus_ops::groups::share::StartOffset;
 use logbus_ops::groups::{DescribedGroup, ListedGroup, Member};
 
@@ -122,7 +123,7 @@ fn assignment(partitions: &[At]) -> String {
         format!("{topic}:{}", partitions.join(","))
     };
     let mut shares: Vec<String> = topics.into_iter().map(share).collect();
-    shares.sort();
+    shares.sort_rows();
     shares.join(";")
 }
 

@@ -8,7 +8,7 @@ use std::io::{self, BufRead as _, Write};
 
 use logbus_client::At;
 use logbus_java_regex::JavaRegex;
-use logbus_model::java_string_hash;
+use logbus_model::{SortRows as _, java_string_hash};
 use logbus_ops::quotas::Quotas;
 
 /// Reads the answer to a question that was printed; `None` at the end of the input.
@@ -91,7 +91,7 @@ fn by_hash<T>(items: &mut [T], mut buckets: u32, hash: impl Fn(&T) -> i32) {
     while items.len() as u64 * 4 > u64::from(buckets) * 3 {
         buckets *= 2;
     }
-    items.sort_by_key(|item| {
+    items.sort_rows_by_key(|item| {
         let hash = hash(item) as u32;
         (hash ^ (hash >> 16)) & (buckets - 1)
     });

@@ -12,7 +12,7 @@ use crate::kafka::node::storage_scram;
 use logbus_config::{BrokerConfig, Role};
 use logbus_log::files::META_PROPERTIES_FILE;
 use logbus_log::storage::{FormatError, FormatRequest, InitialVoter, VoterEndpoint, format_with_voters};
-use logbus_model::{TimestampMs, Uuid};
+use logbus_model::{SortRows as _, TimestampMs, Uuid};
 use logbus_ops::features::{
     self, KRAFT_VERSION, LATEST_METADATA_VERSION, METADATA_VERSION, metadata_version_level, metadata_version_name,
     unknown_metadata_version,
@@ -248,7 +248,7 @@ fn parse_voters(text: &str, listener: &str) -> Result<Vec<InitialVoter>, String>
     if voters.is_empty() {
         return Err("No voters given.".to_owned());
     }
-    voters.sort_by_key(|voter| voter.id);
+    voters.sort_rows_by_key(|voter| voter.id);
     Ok(voters)
 }
 

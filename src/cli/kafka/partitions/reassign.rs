@@ -14,7 +14,7 @@ use crate::kafka::partitions::reassign_text as text;
 use crate::kafka::tool::{Grammar, Tool};
 use logbus_client::text_file::reason;
 use logbus_client::{At, ClientError, Cluster, Properties, Target, Topics, read_text};
-use logbus_model::ErrorCode;
+use logbus_model::{ErrorCode, SortRows as _};
 use logbus_ops::OpsError;
 use logbus_ops::reassign::file::{self, Entry};
 use logbus_ops::reassign::requests::LogDirs;
@@ -607,7 +607,7 @@ async fn move_dirs(
                 }
             }
         }
-        begun.sort_by_key(|(at, id)| (*id, at.clone()));
+        begun.sort_rows_by_key(|(at, id)| (*id, at.clone()));
         for replica in &begun {
             let dir = pending.remove(replica).unwrap_or_default();
             let (at, id) = (name(&replica.0), replica.1);
@@ -622,7 +622,7 @@ async fn move_dirs(
         }
         if Instant::now() >= deadline {
             let mut left: Vec<&(At, i32)> = pending.keys().collect();
-            left.sort_by_key(|(at, id)| (*id, at));
+            left.sort_rows_by_key(|(at, id)| (*id, at));
             let left: Vec<String> = left.into_iter().map(text::replica).collect();
             return Err(ReassignError::Terse(format!(
                 "Timed out before log directory move{} could be started for: {}",

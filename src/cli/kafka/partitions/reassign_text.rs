@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use crate::kafka::cluster::Failure;
 use logbus_client::At;
+use logbus_model::SortRows as _;
 use logbus_ops::reassign::file::PlanFileError;
 use logbus_ops::reassign::name;
 use logbus_ops::reassign::requests::{Moving, OnDisk};
@@ -72,7 +73,7 @@ pub(in crate::kafka) fn log_dir_states(
     found: &BTreeMap<(At, i32), OnDisk>,
 ) -> String {
     let mut order: Vec<_> = wanted.iter().collect();
-    order.sort_by_key(|((at, id), _)| (*id, at));
+    order.sort_rows_by_key(|((at, id), _)| (*id, at));
     let line = |(key, target): (&(At, i32), &String)| {
         let (at, id) = (name(&key.0), key.1);
         let on = found.get(key).cloned().unwrap_or_default();

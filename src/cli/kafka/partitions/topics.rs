@@ -14,7 +14,7 @@ use crate::kafka::grammar::usage::{HELP, Stop, Streams, VERSION, forbid, help_or
 use crate::kafka::java::{TopicPattern, hash_map_order_sized};
 use crate::kafka::tool::{Grammar, Tool};
 use logbus_client::{Cluster, Topics};
-use logbus_model::{ErrorCode, Uuid};
+use logbus_model::{ErrorCode, SortRows as _, Uuid};
 use logbus_ops::Outcome;
 use logbus_ops::configs::Source;
 use logbus_ops::topics::{
@@ -387,7 +387,7 @@ async fn matching(cluster: &Cluster, options: &Options) -> Result<Vec<String>, A
         !(topic.internal && without_internal) && pattern.as_ref().is_none_or(|pattern| pattern.matches(&topic.name))
     });
     let mut names: Vec<String> = shown.map(|topic| topic.name).collect();
-    names.sort();
+    names.sort_rows();
     Ok(names)
 }
 

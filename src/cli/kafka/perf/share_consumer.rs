@@ -24,6 +24,7 @@ use crate::kafka::java::{fixed, millis};
 use crate::kafka::perf::options as measuring;
 use crate::kafka::tool::{Grammar, Tool};
 use logbus_client::{ClientConfig, Cluster, Properties, ShareConfig, ShareConsumer};
+use logbus_model::SortRows as _;
 use logbus_ops::OpsError;
 
 /// `kafka-share-consumer-perf-test`.
@@ -197,7 +198,7 @@ impl Plan {
         if let Some(failure) = failed {
             return Err(told(failure));
         }
-        done.sort_by_key(|reader| reader.number);
+        done.sort_rows_by_key(|reader| reader.number);
         let end = millis();
         if self.by_consumer {
             for reader in &done {

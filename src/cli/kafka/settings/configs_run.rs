@@ -12,7 +12,7 @@ use crate::kafka::grammar::usage::{Stop, Streams};
 use crate::kafka::java;
 use crate::kafka::settings::configs::{Changes, Plan, plan, refused, said};
 use logbus_client::{ClientError, Cluster, Properties, Topics};
-use logbus_model::{ErrorCode, ScramMechanism, TopicName};
+use logbus_model::{ErrorCode, ScramMechanism, SortRows as _, TopicName};
 use logbus_ops::cluster::{Side, nodes};
 use logbus_ops::configs::{self, Change, ConfigEntry, Resource, ResourceType, Source};
 use logbus_ops::quotas::{self, EntityType, Filter, Part, Quotas};
@@ -367,7 +367,7 @@ impl Tool<'_> {
             let listed = one.result.map_err(|refusal| self.thrown(&refusal.about(name), "describeConfigs"))?;
             entries.extend(listed.into_iter().filter(|entry| all || own.is_none_or(|own| entry.source == own)));
         }
-        entries.sort_by(|a, b| a.name.cmp(&b.name));
+        entries.sort_rows_by(|a, b| a.name.cmp(&b.name));
         Ok(entries)
     }
 
