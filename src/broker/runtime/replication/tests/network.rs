@@ -125,7 +125,7 @@ impl Leader {
                         id: BrokerId(request.replica_state.replica_id),
                         broker_epoch: request.replica_state.replica_epoch,
                         log_start: Offset(asked.log_start_offset),
-                        standing: BrokerStanding { epoch: Some(1), active: true },
+                        standing: ReplicaEligibility { epoch: Some(1), active: true },
                         now: NOW,
                     }),
                 });
