@@ -172,10 +172,24 @@ impl<'a> RecordsIter<'a> {
 /// The largest timestamp of a batch's records, which are not compressed; `None` where they cannot be walked. Looks at the
 /// length and the time of each, and at nothing else.
 pub fn max_timestamp(header: &BatchHeader, mut body: &[u8]) -> Option<TimestampMs> {
-    let mut latest = None;
-    for _ in 0..header.record_count {
-        let (delta, rest) = short_record(body).or_else(|| any_record(body))?;
-        latest = latest.max(Some(delta));
+    let (mut latest, mut left) = (None, header.record_count);
+    while left > 0 {
+        let short = short_record(body);
+        let (delta, mut rest) = short.or_else(|| any_record(body))?;
+        (latest, left) = (latest.max(Some(delta)), left - 1);
+        if let (Some(_), Some(head)) = (short, body.first_chunk::<4>()) {
+            // Records that begin alike have the same length and time: the processor runs ahead, and waits for no length.
+            let size = body.len() - rest.len();
+            let mask = if head[0] < 0x80 { 0x00ff_ffff } else { u32::MAX };
+            while left > 0
+                && let Some((record, behind)) = rest.split_at_checked(size)
+                && record
+                    .first_chunk()
+                    .is_some_and(|its| (u32::from_le_bytes(*its) ^ u32::from_le_bytes(*head)) & mask == 0)
+            {
+                (rest, left) = (behind, left - 1);
+            }
+        }
         body = rest;
     }
     latest.map(|delta| header.base_timestamp + delta)
@@ -238,6 +252,24 @@ mod tests {
     use super::*;
 
     proptest! {
+        #[test]
+        fn the_largest_time_is_found_among_runs_of_records_that_are_alike(
+            runs in proptest::collection::vec((1usize..5, prop_oneof![0usize..3, 56usize..60, Just(9000)], -70i64..300), 1..12),
+        ) {
+            let mut builder = crate::batch::BatchBuilder::new(Default::default());
+            for &(count, size, time) in &runs {
+                let (timestamp, value) = (TimestampMs(1000 + time), vec![0; size]);
+                for _ in 0..count {
+                    builder.append(&crate::batch::RecordToWrite { timestamp, value: Some(&value), ..Default::default() });
+                }
+            }
+            let batch = builder.build().unwrap();
+            let header = BatchHeader::parse(&batch).unwrap();
+            let largest = runs.iter().map(|run| TimestampMs(1000 + run.2)).max();
+            prop_assert_eq!(max_timestamp(&header, &batch[HEADER_LEN..]), largest);
+            prop_assert_eq!(max_timestamp(&header, &batch[HEADER_LEN..batch.len() - 1]), None);
+        }
+
         #[test]
         fn the_short_way_to_a_records_time_finds_what_the_long_one_does(
             mut body in proptest::collection::vec(any::<u8>(), 0..300),
