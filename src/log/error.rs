@@ -30,6 +30,14 @@ pub enum LogError {
         /// What is wrong with it.
         reason: String,
     },
+    /// No fault: a lookup that was not to wait for the disk would have had to.
+    #[error("position {position} of {} is not in the page cache", .path.display())]
+    NotCached {
+        /// The file.
+        path: PathBuf,
+        /// Where it was to be read.
+        position: u64,
+    },
     /// The log took no more writes after a fault: what is on disk is unknown until it is opened again (KAFKA-10778).
     #[error("the log in {} takes no writes since an earlier fault ({cause}); restart the broker once the disk is sound", .path.display())]
     Fenced {

@@ -141,6 +141,11 @@ impl Log {
         }
     }
 
+    /// When it was last synced, or opened, if something was appended since.
+    pub fn unsynced_since(&self) -> Option<TimestampMs> {
+        (self.recovery_point < self.end).then_some(self.last_flush)
+    }
+
     /// Whether `flush.ms` asks for a flush.
     pub fn flush_due(&self, now: TimestampMs) -> bool {
         self.recovery_point < self.end && self.config.flush_ms.is_some_and(|ms| now - self.last_flush >= ms)

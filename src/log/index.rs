@@ -9,6 +9,10 @@ use std::path::Path;
 
 use super::error::{IoContext, LogError};
 use super::open_files::OPEN_FILES;
+use super::source::Source;
+
+/// Entries of an [`IndexWindow`]: 4 MiB of the log or more, with Kafka's `index.interval.bytes`.
+const WINDOW: usize = 1024;
 
 /// An entry of an index file: fixed size, big-endian.
 pub trait Entry: Copy {
@@ -136,28 +140,57 @@ impl<E: Entry> MemoryIndex<E> {
             entry.encode(&mut bytes);
         }
         file.write_all_at(&bytes, at).at("write to", path)?;
-        file.set_len(at + bytes.len() as u64).at("resize", path)?;
+        let len = at + bytes.len() as u64;
+        // A resize may wait for the disk, even where it changes nothing.
+        if file.metadata().at("stat", path)?.len() != len {
+            file.set_len(len).at("resize", path)?;
+        }
         self.written = self.entries.len();
         Ok(())
+    }
+}
+
+/// A part of an index file in memory: who reads a sealed segment from front to back finds his next places in it.
+#[derive(Debug)]
+pub(crate) struct IndexWindow<E> {
+    entries: Box<[E]>,
+    is_first: bool,
+    is_last: bool,
+}
+
+impl<E: Entry> IndexWindow<E> {
+    pub(crate) fn entries(&self) -> &[E] {
+        &self.entries
+    }
+
+    /// Whether the prefix of the whole index for which `holds` is true ends in here.
+    pub(crate) fn covers(&self, holds: impl Fn(E) -> bool) -> bool {
+        (self.is_first || self.entries.first().is_some_and(|entry| holds(*entry)))
+            && (self.is_last || self.entries.last().is_some_and(|entry| !holds(*entry)))
     }
 }
 
 /// An index to search, wherever it is.
 pub(crate) enum IndexView<'a, E> {
     Memory(&'a [E]),
-    Disk { file: File, path: &'a Path, len: usize },
+    Disk { file: File, path: &'a Path, len: usize, source: Source },
 }
 
 impl<'a, E: Entry> IndexView<'a, E> {
     /// Opens an index file for searching; a missing one is empty.
     pub(crate) fn open(path: &'a Path) -> Result<IndexView<'a, E>, LogError> {
+        IndexView::open_from(path, Source::Disk)
+    }
+
+    /// The same for who may not want to wait for the disk.
+    pub(crate) fn open_from(path: &'a Path, source: Source) -> Result<IndexView<'a, E>, LogError> {
         let file = match OPEN_FILES.with_room(|| File::open(path)) {
             Ok(file) => file,
             Err(e) if e.kind() == std::io::ErrorKind::NotFound => return Ok(IndexView::Memory(&[])),
             Err(e) => return Err(e).at("open", path),
         };
         let bytes = file.metadata().at("stat", path)?.len();
-        Ok(IndexView::Disk { file, path, len: (bytes / E::LEN as u64) as usize })
+        Ok(IndexView::Disk { file, path, len: (bytes / E::LEN as u64) as usize, source })
     }
 
     fn len(&self) -> usize {
@@ -170,9 +203,9 @@ impl<'a, E: Entry> IndexView<'a, E> {
     fn get(&self, i: usize) -> Result<E, LogError> {
         match self {
             IndexView::Memory(entries) => Ok(entries[i]),
-            IndexView::Disk { file, path, .. } => {
+            IndexView::Disk { file, path, source, .. } => {
                 let mut bytes = [0u8; 12];
-                file.read_exact_at(&mut bytes[..E::LEN], (i * E::LEN) as u64).at("read", path)?;
+                source.read(file, &mut bytes[..E::LEN], (i * E::LEN) as u64, || path.to_path_buf())?;
                 Ok(E::decode(&bytes))
             }
         }
@@ -180,18 +213,36 @@ impl<'a, E: Entry> IndexView<'a, E> {
 
     /// The last entry for which `holds` is true, given that it is true for a prefix.
     pub(crate) fn last_where(&self, holds: impl Fn(E) -> bool) -> Result<Option<E>, LogError> {
-        let (mut low, mut high, mut found) = (0, self.len(), None);
+        self.count_where(holds)?.checked_sub(1).map(|i| self.get(i)).transpose()
+    }
+
+    /// The length of that prefix.
+    fn count_where(&self, holds: impl Fn(E) -> bool) -> Result<usize, LogError> {
+        let (mut low, mut high) = (0, self.len());
         while low < high {
             let middle = low + (high - low) / 2;
-            let entry = self.get(middle)?;
-            if holds(entry) {
-                found = Some(entry);
+            if holds(self.get(middle)?) {
                 low = middle + 1;
             } else {
                 high = middle;
             }
         }
-        Ok(found)
+        Ok(low)
+    }
+
+    /// The entries from the last of that prefix on, and the one before it: a read begins there that goes on where one ended.
+    pub(crate) fn window(&self, holds: impl Fn(E) -> bool) -> Result<IndexWindow<E>, LogError> {
+        let from = self.count_where(holds)?.saturating_sub(2);
+        let to = self.len().min(from + WINDOW);
+        let entries = match self {
+            IndexView::Memory(entries) => entries[from..to].into(),
+            IndexView::Disk { file, path, source, .. } => {
+                let mut bytes = vec![0; (to - from) * E::LEN];
+                source.read(file, &mut bytes, (from * E::LEN) as u64, || path.to_path_buf())?;
+                bytes.chunks_exact(E::LEN).map(E::decode).collect()
+            }
+        };
+        Ok(IndexWindow { entries, is_first: from == 0, is_last: to == self.len() })
     }
 
     /// The last entry.

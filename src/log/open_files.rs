@@ -12,6 +12,10 @@ use parking_lot::Mutex;
 /// The files of this process. There is one, as there is one limit.
 pub(crate) static OPEN_FILES: OpenFiles = OpenFiles::new(usize::MAX);
 
+/// Of so many files that take the place of another, one gets a whole round; the rest go next unless they are used again. Else
+/// partitions that are written in turn, a few more than fit, would each find their file just closed.
+const STAYING: usize = 8;
+
 /// Bounds how many `.log` files stay open while nobody reads or writes them. There is no bound before this is called.
 pub fn keep_open_at_most(files: usize) {
     OPEN_FILES.bounded.lock().most = files.max(1);
@@ -39,6 +43,8 @@ pub(crate) struct OpenFiles {
 #[derive(Debug)]
 struct Bounded {
     most: usize,
+    /// How many files took the place of another.
+    displacing: usize,
     queue: VecDeque<Weak<Mutex<Slot>>>,
 }
 
@@ -67,7 +73,7 @@ impl FileSlot {
 
 impl OpenFiles {
     const fn new(most: usize) -> OpenFiles {
-        OpenFiles { bounded: Mutex::new(Bounded { most, queue: VecDeque::new() }) }
+        OpenFiles { bounded: Mutex::new(Bounded { most, displacing: 0, queue: VecDeque::new() }) }
     }
 
     /// Opens a file of whatever kind. Where the process has no room for it, a part of those kept open makes some; and
@@ -90,9 +96,15 @@ impl OpenFiles {
 
     fn admit(&self, slot: &Arc<Mutex<Slot>>) {
         let mut bounded = self.bounded.lock();
-        bounded.queue.push_back(Arc::downgrade(slot));
         let most = bounded.most;
-        bounded.shrink_to(most);
+        let is_full = bounded.queue.len() >= most;
+        bounded.shrink_to(most - 1);
+        bounded.displacing += usize::from(is_full);
+        if is_full && bounded.displacing % STAYING != 1 {
+            bounded.queue.push_front(Arc::downgrade(slot));
+        } else {
+            bounded.queue.push_back(Arc::downgrade(slot));
+        }
     }
 }
 
@@ -135,6 +147,16 @@ mod tests {
 
     fn are_open(slots: &[FileSlot]) -> Vec<bool> {
         slots.iter().map(|slot| slot.0.lock().file.is_some()).collect()
+    }
+
+    #[test]
+    fn a_few_more_files_than_fit_are_mostly_found_open_when_they_are_used_in_turn() {
+        let (files, opened) = (OpenFiles::new(100), std::cell::Cell::new(0));
+        let slots: Vec<FileSlot> = (0..105).map(|_| FileSlot::default()).collect();
+        for slot in slots.iter().cycle().take(2100) {
+            slot.get(&files, || File::open("/dev/null").inspect(|_| opened.set(opened.get() + 1))).unwrap();
+        }
+        assert!(opened.get() < 300, "{} of 2,100 uses opened their file", opened.get());
     }
 
     #[test]

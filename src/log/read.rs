@@ -6,8 +6,9 @@ use std::sync::Arc;
 use super::error::{LogError, ReadError};
 use super::files::FileKind;
 use super::handle::Log;
-use super::scan::{LOOKUP_CHUNK, Scanner, Step};
+use super::scan::{Scanner, Step};
 use super::segment::Segment;
+use super::source::Source;
 use super::txn_index::{AbortedTxn, read_txn_index};
 use super::verify::{CHECKED_AT_ONCE, Unchecked};
 use logbus_model::Offset;
@@ -23,8 +24,6 @@ pub struct FileSlice {
     pub len: usize,
     /// Base offset of the segment.
     pub segment_base: Offset,
-    /// Whether the segment is the one that is written.
-    pub is_active: bool,
     /// Written by this process not long ago: in the page cache, as sure as can be without asking.
     pub hot: bool,
     /// Every record in the slice lies below: the bound for [`Log::aborted_transactions`].
@@ -51,6 +50,18 @@ impl Log {
         max_offset: Offset,
         at_least_one_batch: bool,
     ) -> Result<Option<FileSlice>, ReadError> {
+        self.read_from(Source::Disk, offset, max_bytes, max_offset, at_least_one_batch)
+    }
+
+    /// The same for who may not want to wait for the disk while the batches are looked up.
+    pub fn read_from(
+        &self,
+        source: Source,
+        offset: Offset,
+        max_bytes: usize,
+        max_offset: Offset,
+        at_least_one_batch: bool,
+    ) -> Result<Option<FileSlice>, ReadError> {
         if offset < self.start || offset > self.end {
             return Err(ReadError::OutOfRange { offset, start: self.start, end: self.end });
         }
@@ -61,11 +72,12 @@ impl Log {
         let first = self.segment_index(offset);
         for (i, segment) in self.segments.iter().enumerate().skip(first) {
             // Compaction may have emptied the end of a segment: then the next one has the offset.
-            let Some(from) = segment.position_of(offset)? else { continue };
+            let Some(from) = segment.position_of(offset, source)? else { continue };
             let next_base = self.segments.get(i + 1).map(|next| next.base);
             let is_known = !segment.unchecked.contains(&from);
             let max_bytes = if is_known { max_bytes } else { max_bytes.min(CHECKED_AT_ONCE) };
-            let found = slice(segment, from, max_bytes, max_offset, at_least_one_batch, next_base, self.end)?;
+            let wanted = Wanted { source, max_bytes, max_offset, at_least_one_batch };
+            let found = slice(segment, from, wanted, next_base, self.end)?;
             return Ok(found.map(|slice| {
                 let end = from + slice.len as u64;
                 let sound =
@@ -124,19 +136,30 @@ impl Log {
     }
 }
 
-fn slice(
-    segment: &Segment,
-    from: u64,
+/// What a read asks of a segment.
+#[derive(Clone, Copy)]
+struct Wanted {
+    source: Source,
     max_bytes: usize,
     max_offset: Offset,
     at_least_one_batch: bool,
+}
+
+fn slice(
+    segment: &Segment,
+    from: u64,
+    wanted: Wanted,
     next_base: Option<Offset>,
     log_end: Offset,
 ) -> Result<Option<FileSlice>, LogError> {
+    let Wanted { source, max_bytes, max_offset, .. } = wanted;
     let bound = next_base.unwrap_or(log_end);
     // Where the segment may be read up to: its end, or the batch that reaches the bound.
-    let limit =
-        if max_offset >= bound { segment.size } else { segment.position_of(max_offset)?.unwrap_or(segment.size) };
+    let limit = if max_offset >= bound {
+        segment.size
+    } else {
+        segment.position_of(max_offset, source)?.unwrap_or(segment.size)
+    };
     if from >= limit {
         return Ok(None);
     }
@@ -144,10 +167,10 @@ fn slice(
     let most = from.saturating_add(max_bytes as u64);
     let (to, upper_bound) = if most >= limit {
         (limit, bound.min(max_offset))
-    } else if let Some(boundary) = segment.boundary_before(from, most)? {
+    } else if let Some(boundary) = segment.boundary_before(from, most, source)? {
         boundary
     } else {
-        match walk(segment, &file, from, most, limit, at_least_one_batch)? {
+        match walk(segment, &file, from, most, limit, wanted)? {
             Some(found) => found,
             None => return Ok(None),
         }
@@ -157,7 +180,6 @@ fn slice(
         position: from,
         len: (to - from) as usize,
         segment_base: segment.base,
-        is_active: next_base.is_none(),
         hot: false,
         upper_bound,
         unchecked: None,
@@ -171,14 +193,14 @@ fn walk(
     from: u64,
     most: u64,
     limit: u64,
-    at_least_one_batch: bool,
+    wanted: Wanted,
 ) -> Result<Option<(u64, Offset)>, LogError> {
-    let mut scanner = Scanner::new(file, segment.name(), from, limit, LOOKUP_CHUNK);
+    let mut scanner = Scanner::of_headers(file, segment.name(), from, limit, wanted.source);
     let mut found = None;
     loop {
         match scanner.next()? {
             Step::Entry(entry) => {
-                let fits = entry.end() <= most || (found.is_none() && at_least_one_batch);
+                let fits = entry.end() <= most || (found.is_none() && wanted.at_least_one_batch);
                 if !fits {
                     return Ok(found);
                 }

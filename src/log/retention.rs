@@ -53,6 +53,18 @@ pub struct DeletedSegment {
     pub reason: DeleteReason,
 }
 
+/// Files that are no part of a log any more.
+#[derive(Debug)]
+#[must_use]
+pub struct RetiredFiles(Vec<std::path::PathBuf>);
+
+impl RetiredFiles {
+    /// Removes those that are still there.
+    pub fn remove(self) -> Result<(), LogError> {
+        remove_all(self.0)
+    }
+}
+
 impl Log {
     /// Deletes the oldest segments that retention lets go: first those below the log start offset, then by size, then
     /// by time; never a record at or above the high watermark. The files are renamed, and removed by
@@ -150,13 +162,14 @@ impl Log {
     /// # Errors
     /// [`LogError`] if a file cannot be removed; it is not tried again before the next start.
     pub fn purge_retired(&mut self, now: TimestampMs) -> Result<Option<TimestampMs>, LogError> {
-        while let Some((due, _)) = self.retired.front()
-            && *due <= now
-        {
-            let path = self.retired.pop_front().map(|(_, path)| path);
-            remove_all(path.into_iter().collect())?;
-        }
+        self.take_retired(now).remove()?;
         Ok(self.retired.front().map(|(due, _)| *due))
+    }
+
+    /// The same files, for who removes them without the log's lock: a large one takes tenths of a second.
+    pub fn take_retired(&mut self, now: TimestampMs) -> RetiredFiles {
+        let due = self.retired.iter().take_while(|(due, _)| *due <= now).count();
+        RetiredFiles(self.retired.drain(..due).map(|(_, path)| path).collect())
     }
 
     fn closed(&self, i: usize) -> Result<ClosedSegment, LogError> {

@@ -10,6 +10,7 @@ use rustix::io::Errno;
 
 use super::error::{IoContext, LogError};
 use super::files::{FileKind, segment_file_name};
+use super::source::Source;
 use logbus_model::{Offset, TimestampMs};
 use logbus_wire::batch::{BatchHeader, HEADER_LEN, LENGTH_OFFSET, LOG_OVERHEAD, MAGIC_OFFSET, TimestampType};
 use logbus_wire::legacy::LegacyMessage;
@@ -98,13 +99,29 @@ pub(crate) struct Scanner<'a> {
     position: u64,
     end: u64,
     chunk: usize,
+    /// Set where headers alone are wanted.
+    headers_from: Option<Source>,
     buffer: Vec<u8>,
     buffer_at: u64,
 }
 
 impl<'a> Scanner<'a> {
     pub(crate) fn new(file: &'a File, name: impl Into<Named<'a>>, from: u64, end: u64, chunk: usize) -> Scanner<'a> {
-        Scanner { file, name: name.into(), position: from, end, chunk, buffer: Vec::new(), buffer_at: from }
+        Scanner {
+            file,
+            name: name.into(),
+            position: from,
+            end,
+            chunk,
+            headers_from: None,
+            buffer: Vec::new(),
+            buffer_at: from,
+        }
+    }
+
+    /// One that looks for a batch. It reads ahead only behind small ones, where the next headers are near.
+    pub(crate) fn of_headers(file: &'a File, name: Named<'a>, from: u64, end: u64, source: Source) -> Scanner<'a> {
+        Scanner { headers_from: Some(source), ..Scanner::new(file, name, from, end, HEADER_LEN) }
     }
 
     /// A scanner that goes on where another was suspended.
@@ -115,7 +132,7 @@ impl<'a> Scanner<'a> {
         chunk: usize,
         (position, buffer, buffer_at): (u64, Vec<u8>, u64),
     ) -> Scanner<'a> {
-        Scanner { file, name: path.into(), position, end, chunk, buffer, buffer_at }
+        Scanner { file, name: path.into(), position, end, chunk, headers_from: None, buffer, buffer_at }
     }
 
     /// Goes back; what is buffered stays.
@@ -138,7 +155,12 @@ impl<'a> Scanner<'a> {
         if !have {
             let want = (self.chunk as u64).min(self.end - at) as usize;
             self.buffer_at = at;
-            fill(self.file, &mut self.buffer, want, at).map_err(|source| self.unread(source))?;
+            if let Some(source) = self.headers_from {
+                self.buffer.resize(want, 0);
+                source.read(self.file, &mut self.buffer, at, || self.name.path())?;
+            } else {
+                fill(self.file, &mut self.buffer, want, at).map_err(|source| self.unread(source))?;
+            }
         }
         let from = (at - self.buffer_at) as usize;
         Ok(&self.buffer[from..from + len])
@@ -198,6 +220,9 @@ impl<'a> Scanner<'a> {
             LogEntry { position, size, magic, base_offset: offset, last_offset: offset, max_timestamp, header: None }
         };
         self.position = entry.end();
+        if self.headers_from.is_some() {
+            self.chunk = if size < LOOKUP_CHUNK as u64 { LOOKUP_CHUNK } else { HEADER_LEN };
+        }
         Ok(Step::Entry(entry))
     }
 

@@ -13,9 +13,9 @@ use super::read::FileSlice;
 /// for each of its requests gives half of what it can.
 const READ_AHEAD: u64 = 4 * 1024 * 1024;
 
-/// Bytes between two looks at a range of an old segment. What a disk is asked to read ahead comes in larger pieces, and a
+/// Bytes between two looks at a range. What a disk is asked to read ahead comes in larger pieces, and a
 /// worker that sends a piece which is still on its way holds up every connection it has.
-const PROBE_EVERY: usize = 64 * 1024;
+const PROBE_EVERY: usize = 128 * 1024;
 
 impl FileSlice {
     /// Fills `out` from `at` bytes into the range.
@@ -43,8 +43,8 @@ impl FileSlice {
         }
     }
 
-    /// Whether the range is in the page cache, so that sending it will most likely not wait for a disk: its ends, and of
-    /// an old segment, which may be half in, what lies between them. A file system that cannot tell counts as resident.
+    /// Whether the range is in the page cache, so that sending it will most likely not wait for a disk: its ends, which
+    /// a lookup may just have read, and what lies between them. A file system that cannot tell counts as resident.
     pub fn is_resident(&self) -> bool {
         let probe = |position: u64| {
             let mut byte = [0u8; 1];
@@ -55,8 +55,7 @@ impl FileSlice {
             return true;
         }
         let last = self.position + self.len as u64 - 1;
-        let between = || (self.position..last).step_by(PROBE_EVERY).skip(1).all(probe);
-        probe(self.position) && probe(last) && (self.is_active || between())
+        (self.position..last).step_by(PROBE_EVERY).all(probe) && probe(last)
     }
 
     /// Reads the range from the disk into the page cache, through `buffer`. May take long: never on an async worker.

@@ -10,6 +10,7 @@ use super::files::FileKind;
 use super::handle::Log;
 use super::producers::ProducerStates;
 use super::scan::{LOOKUP_CHUNK, Scanner, Step};
+use super::source::Source;
 use logbus_model::{Offset, TimestampMs};
 
 /// How far before the snapshot batches are looked for: five of the largest that clients send by default.
@@ -34,7 +35,7 @@ impl Log {
             let segment = &self.segments[i];
             let most = segment.entry_of(end)?.map_or(segment.size, |entry| entry.position);
             let wanted = most.saturating_sub(left);
-            let from = segment.boundary_before(0, wanted)?.map_or(0, |(position, _)| position);
+            let from = segment.boundary_before(0, wanted, Source::Disk)?.map_or(0, |(position, _)| position);
             parts.push((i, from, most));
             left = left.saturating_sub(most);
             if left == 0 {

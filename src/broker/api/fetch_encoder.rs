@@ -187,7 +187,6 @@ mod tests {
             position,
             len,
             segment_base: Offset(0),
-            is_active: true,
             hot: true,
             upper_bound: Offset(9),
             unchecked: None,

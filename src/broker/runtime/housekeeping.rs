@@ -10,13 +10,12 @@ use tokio::runtime::Handle;
 use tracing::{error, info, warn};
 
 use super::broker::Broker;
-use super::log_dirs::LogDir;
+use super::disk_usage::relieve_disks;
 use super::offset_checkpoints::OffsetCheckpoints;
 use super::page_cache::TELL_SOMETIMES;
 use super::partition::Partition;
 use super::pending_maintenance::PartitionKey;
 use super::replicas::log_start_line;
-use logbus_config::BrokerConfig;
 use logbus_log::files::{Space, keep_reserve, spend_reserve, write_clean_shutdown};
 use logbus_log::{Log, LogError};
 use logbus_model::{Offset, TimestampMs};
@@ -29,6 +28,9 @@ const RELEASE_IDLE_EVERY: Duration = Duration::from_secs(60);
 const DISK_CHECK_EVERY: Duration = Duration::from_secs(10);
 /// How often a replica that has no room for records hands over, at most: who takes over may have none either.
 const HAND_OVER_EVERY: Duration = Duration::from_secs(30);
+/// Logs that are synced for one checkpoint of recovery points. Each takes three syncs: all of 10,000 would keep the disk and this
+/// thread busy for most of the time, for nothing but a shorter scan after a crash of the system.
+const SYNCED_A_ROUND: usize = 500;
 
 /// A task's clock: due at once, then after each period.
 struct Every {
@@ -162,7 +164,7 @@ impl<'a> Housekeeper<'a> {
             self.look_for_room(now);
         }
         if self.recovery_points.is_due() {
-            self.each_stirred(|partition| partition.sync(now, Log::prepare_checkpoint));
+            self.sync_in_turn(now);
             self.note_all();
             write_checkpoints(broker, OffsetCheckpoints::write_recovery_points);
             write_checkpoints(broker, OffsetCheckpoints::write_written);
@@ -250,6 +252,16 @@ impl<'a> Housekeeper<'a> {
         broker.replicas.remove_deleted_dirs(TimestampMs(i64::MAX));
     }
 
+    /// Moves the recovery points of the logs whose turn it is.
+    fn sync_in_turn(&self, now: TimestampMs) {
+        let serving = self.stirred.values().map(|(partition, _)| partition).filter(|partition| !partition.is_offline());
+        let unsynced =
+            serving.filter_map(|partition| Some((partition.lock().log.made()?.unsynced_since()?, partition)));
+        for partition in longest_waiting(unsynced.collect()) {
+            attempt(self.broker, partition, &|partition: &Arc<Partition>| partition.sync(now, Log::prepare_checkpoint));
+        }
+    }
+
     fn each_stirred(&self, task: impl Fn(&Arc<Partition>) -> Result<(), LogError>) {
         for (partition, _) in self.stirred.values() {
             attempt(self.broker, partition, &task);
@@ -284,6 +296,12 @@ impl<'a> Housekeeper<'a> {
             }
         });
     }
+}
+
+/// A round's worth of those that wait, each since its time.
+fn longest_waiting<T>(mut waiting: Vec<(TimestampMs, T)>) -> impl Iterator<Item = T> {
+    waiting.sort_unstable_by_key(|(since, _)| *since);
+    waiting.into_iter().take(SYNCED_A_ROUND).map(|(_, one)| one)
 }
 
 /// Runs a task over every partition whose log is open; a fault takes that partition's directory out of service, no
@@ -343,62 +361,6 @@ fn retain(partition: &Partition, now: TimestampMs) -> Result<(), LogError> {
         info!(partition = %partition.name(), base_offset = %segment.segment.base, bytes = segment.segment.size, reason = segment.reason.describe(), "segment deleted");
     }
     Ok(())
-}
-
-/// `log.retention.disk.usage.percent`: while a disk is fuller than that, its oldest closed segment goes, of whatever
-/// partition.
-fn relieve_disks(broker: &Broker, config: &BrokerConfig) {
-    let limit = config.log_retention_disk_usage_percent();
-    if limit >= 100 {
-        return;
-    }
-    for dir in broker.replicas.dirs().iter().filter(|dir| !dir.is_offline()) {
-        while let Some(used) = used_percent(dir.path()).filter(|used| *used > limit) {
-            if !delete_oldest_in(broker, dir, used, limit) {
-                warn!(dir = %dir.path().display(), used, limit, "disk is over log.retention.disk.usage.percent, and no closed segment is left to delete");
-                break;
-            }
-        }
-    }
-}
-
-fn delete_oldest_in(broker: &Broker, dir: &LogDir, used: i32, limit: i32) -> bool {
-    let partitions = broker.replicas.all();
-    let oldest = partitions
-        .iter()
-        .filter(|p| !p.is_offline() && !p.is_unopened() && *p.log_dir() == *dir.path() && !p.name().topic.is_internal())
-        .filter_map(|p| {
-            let inner = p.lock();
-            let oldest = inner.log.made()?.oldest_closed_segment(inner.state.high_watermark()).ok().flatten();
-            oldest.map(|segment| (segment.timestamp, p))
-        })
-        .min_by_key(|(timestamp, _)| *timestamp);
-    let Some((_, partition)) = oldest else { return false };
-    let deleted = {
-        let mut inner = partition.lock();
-        let high_watermark = inner.state.high_watermark();
-        inner.log.delete_oldest_closed(high_watermark)
-    };
-    match deleted {
-        Ok(Some(segment)) => {
-            info!(partition = %partition.name(), base_offset = %segment.segment.base, bytes = segment.segment.size, used, limit, "segment deleted: disk usage is over log.retention.disk.usage.percent");
-            true
-        }
-        Ok(None) => false,
-        Err(fault) => {
-            partition.fault(&fault);
-            broker.replicas.partition_failed(partition);
-            false
-        }
-    }
-}
-
-/// How full the file system of `path` is, as `df` counts it.
-fn used_percent(path: &Path) -> Option<i32> {
-    let stat = rustix::fs::statvfs(path).ok()?;
-    let used = stat.f_blocks.saturating_sub(stat.f_bfree);
-    let usable = used + stat.f_bavail;
-    i32::try_from((used * 100).div_ceil(usable.max(1))).ok()
 }
 
 /// Puts where a partition stands into its directory's checkpoints.
@@ -481,5 +443,21 @@ fn close_copies(broker: &Broker, now: TimestampMs) {
             error!(partition = %future.partition().name(), error = %fault, "cannot close the copy of a log");
             broker.replicas.judge_fault(dir, &fault);
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn logs_that_are_written_all_the_time_are_synced_in_turn_and_none_is_left_out() {
+        let mut synced = vec![TimestampMs(0); 3 * SYNCED_A_ROUND];
+        for round in 1..=3 {
+            let turn: Vec<usize> = longest_waiting(synced.iter().copied().zip(0..).collect()).collect();
+            assert_eq!(turn.len(), SYNCED_A_ROUND);
+            turn.into_iter().for_each(|log| synced[log] = TimestampMs(round));
+        }
+        assert!(!synced.contains(&TimestampMs(0)));
     }
 }

@@ -10,6 +10,7 @@ pub mod controller;
 pub mod controller_link;
 pub mod coordinator;
 pub mod directory_reports;
+mod disk_usage;
 pub mod durations;
 pub mod flusher;
 pub mod groups;

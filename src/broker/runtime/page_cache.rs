@@ -20,6 +20,8 @@ const PART_WHERE_THE_HOST_TAKES_BACK: u64 = 4;
 const PART_FOR_READERS: u64 = 16;
 /// What is asked to go a second time: it is mostly gone already, and little of the bound is wasted on it.
 const PART_GOING: u64 = 16;
+/// Under a small bound pages are still dirty when they are to go: so much may be on its way to the disk, half of the bound at most.
+const GOING_AT_LEAST: u64 = 256 << 20;
 /// The virtio device id of a memory balloon, and the feature bit by which the guest tells it of free pages
 /// (`VIRTIO_BALLOON_F_REPORTING`, Virtio 1.2 §5.5.3).
 const BALLOON: &str = "0x0005";
@@ -106,8 +108,8 @@ struct Kept {
 }
 
 impl Kept {
-    const fn new(bytes: u64) -> Kept {
-        let (for_readers, again) = (bytes / PART_FOR_READERS, bytes / PART_GOING);
+    fn new(bytes: u64) -> Kept {
+        let (for_readers, again) = (bytes / PART_FOR_READERS, (bytes / PART_GOING).max(GOING_AT_LEAST).min(bytes / 2));
         Kept { read: Fifo::new(for_readers), written: Fifo::new(bytes - for_readers - again), going: Fifo::new(again) }
     }
 
@@ -115,7 +117,7 @@ impl Kept {
         match came_in {
             CameIn::Read(range) => self.read.push(range).iter().for_each(CachedRange::release),
             CameIn::Written(range) => {
-                range.write_out();
+                // Nothing is asked for it yet: the advice that begins a write also drops what a fast disk has taken meanwhile.
                 for range in self.written.push(range) {
                     range.release();
                     self.going.push(range).iter().for_each(CachedRange::release);
@@ -156,16 +158,7 @@ mod tests {
 
     fn slice(file: &Arc<std::fs::File>, position: u64, len: usize) -> FileSlice {
         let (segment_base, upper_bound) = (Offset(0), Offset(1));
-        FileSlice {
-            file: Arc::clone(file),
-            position,
-            len,
-            segment_base,
-            is_active: false,
-            hot: false,
-            upper_bound,
-            unchecked: None,
-        }
+        FileSlice { file: Arc::clone(file), position, len, segment_base, hot: false, upper_bound, unchecked: None }
     }
 
     /// What this thread has to fetch from the disk, bytes, to read a range. `is_resident` cannot judge here: it asks
@@ -240,13 +233,11 @@ mod tests {
         let ranges: Vec<FileSlice> = (0..4).map(|n| slice(&file, n * TELL_EVERY, TELL_EVERY as usize)).collect();
         for range in &ranges {
             std::os::unix::fs::FileExt::write_all_at(&*file, &vec![7; range.len], range.position).unwrap();
-            kept.take(CameIn::Written(range.into()));
-            // A fast disk: the pages are clean when the next range comes.
+            // A fast disk, or `flush.messages`: the pages are clean when the bound hears of them.
             file.sync_data().unwrap();
+            kept.take(CameIn::Written(range.into()));
         }
-        let middle =
-            |range: &FileSlice| FileSlice { position: range.position + 4096, len: range.len - 8192, ..range.clone() };
-        assert!(ranges.iter().all(|range| middle(range).is_resident()), "a reader at the tail finds it");
+        assert!(ranges.iter().all(|range| read_from_disk(range) == 0), "a reader at the tail finds it");
     }
 
     #[test]
@@ -255,9 +246,9 @@ mod tests {
         let range = |len| CachedRange::from(&slice(&file, 0, len));
         let mut kept = Kept::new(1600);
         (0..100).for_each(|_| kept.take(CameIn::Written(range(50))));
-        assert_eq!((kept.written.bytes, kept.going.bytes, kept.read.bytes), (1400, 100, 0));
+        assert_eq!((kept.written.bytes, kept.going.bytes, kept.read.bytes), (700, 800, 0));
         (0..100).for_each(|_| kept.take(CameIn::Read(range(50))));
         let kept = (kept.written.bytes, kept.going.bytes, kept.read.bytes);
-        assert_eq!(kept, (1400, 100, 100), "a reader that catches up takes nothing from the tail");
+        assert_eq!(kept, (700, 800, 100), "a reader that catches up takes nothing from the tail");
     }
 }

@@ -4,6 +4,7 @@ mod append_read;
 mod damage;
 mod emptied;
 mod java;
+mod lookup;
 mod model;
 mod recovery;
 mod reindex;

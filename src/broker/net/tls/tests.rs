@@ -141,7 +141,6 @@ async fn check_ranges<T: Sealed>() {
             position: position as u64,
             len,
             segment_base: Offset(0),
-            is_active: true,
             hot: true,
             upper_bound: Offset(1),
             unchecked: None,

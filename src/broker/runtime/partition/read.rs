@@ -1,5 +1,6 @@
 //! Reading a partition: for consumers, for followers, and for coordinators that replay it.
 
+use std::path::PathBuf;
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -8,10 +9,14 @@ use tracing::error;
 use super::{Inner, Partition, off_the_worker};
 use crate::runtime::session_changes::SessionChanges;
 use crate::runtime::waiters::FetchWaiter;
-use logbus_log::{AbortedTxn, FileSlice, LogError, ReadError};
+use logbus_log::{AbortedTxn, FileSlice, LogError, ReadError, Source, warm};
 use logbus_model::{BrokerId, ErrorCode, LeaderEpoch, Offset, TimestampMs};
 use logbus_state::partition::{FollowerFetch, Isolation, LogEnds, ReplicaEligibility};
 use logbus_wire::batch::batches;
+
+/// Places that are fetched from the disk for one read, without the lock: enough for a search through an index of which nothing is
+/// in memory. Where pages go as fast as they come, the read then waits for the disk itself.
+const WARMED_AT_MOST: usize = 32;
 
 /// What a fetch asks of a partition.
 #[derive(Clone, Copy, Debug)]
@@ -81,6 +86,19 @@ pub struct ReadAnswer {
     pub diverging: Option<(LeaderEpoch, Offset)>,
 }
 
+/// Why a look at the log gave no answer.
+enum Unanswered {
+    Refused(ErrorCode),
+    /// This position of this file has to come from the disk first.
+    NotCached(PathBuf, u64),
+}
+
+impl From<ErrorCode> for Unanswered {
+    fn from(code: ErrorCode) -> Unanswered {
+        Unanswered::Refused(code)
+    }
+}
+
 impl Partition {
     /// Reads for a fetch. No bytes are copied: the answer is a range of a file.
     ///
@@ -99,6 +117,19 @@ impl Partition {
 
     /// The answer before its records were checked, and how often the log had been cut by then.
     pub(super) fn read_unchecked(&self, request: &ReadRequest) -> Result<(ReadAnswer, u64), ErrorCode> {
+        let (mut request, mut warmed) = (*request, 0);
+        loop {
+            match self.look_up(&request, if warmed < WARMED_AT_MOST { Source::PageCache } else { Source::Disk }) {
+                Ok(found) => return Ok(found),
+                Err(Unanswered::Refused(code)) => return Err(code),
+                Err(Unanswered::NotCached(path, position)) => off_the_worker(|| warm(&path, position)),
+            }
+            // The follower's fetch has been noted.
+            (request.follower, warmed) = (None, warmed + 1);
+        }
+    }
+
+    fn look_up(&self, request: &ReadRequest, source: Source) -> Result<(ReadAnswer, u64), Unanswered> {
         self.check_online()?;
         let mut inner = self.inner.lock();
         if request.leader_only {
@@ -109,7 +140,7 @@ impl Partition {
         let (start, end, cuts) = (inner.log.start_offset(), inner.log.end_offset(), inner.log.cuts());
         let diverging = inner.diverging(request)?;
         if diverging.is_none() && (request.offset < start || request.offset > end) {
-            return Err(ErrorCode::OffsetOutOfRange);
+            return Err(ErrorCode::OffsetOutOfRange.into());
         }
         if let (Some(follower), None) = (&request.follower, diverging) {
             self.note_follower(&mut inner, request, follower)?;
@@ -132,7 +163,8 @@ impl Partition {
         if diverging.is_some() || request.offset >= answer.readable_end {
             return Ok((answer, cuts));
         }
-        let read = inner.log.read(request.offset, request.max_bytes, answer.readable_end, request.at_least_one);
+        let read =
+            inner.log.read_from(source, request.offset, request.max_bytes, answer.readable_end, request.at_least_one);
         match read {
             Ok(slice) => {
                 if let (Some(aborted), Some(slice)) = (&mut answer.aborted, &slice) {
@@ -149,10 +181,11 @@ impl Partition {
                 self.stir(&mut inner);
                 Ok((answer, cuts))
             }
-            Err(ReadError::OutOfRange { .. }) => Err(ErrorCode::OffsetOutOfRange),
+            Err(ReadError::OutOfRange { .. }) => Err(ErrorCode::OffsetOutOfRange.into()),
+            Err(ReadError::Log(LogError::NotCached { path, position })) => Err(Unanswered::NotCached(path, position)),
             Err(ReadError::Log(fault)) => {
                 let segment = inner.log.segment_of(request.offset);
-                Err(self.unreadable(&mut inner, segment, &fault))
+                Err(self.unreadable(&mut inner, segment, &fault).into())
             }
         }
     }

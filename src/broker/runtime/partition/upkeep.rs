@@ -188,7 +188,9 @@ impl Partition {
         }
         // Where room is lacking, `file.delete.delay.ms` is not waited for.
         let is_urgent = self.home.load().room.is_full();
-        inner.log.purge_retired(if is_urgent { TimestampMs(i64::MAX) } else { now })?;
+        let retired = inner.log.take_retired(if is_urgent { TimestampMs(i64::MAX) } else { now });
+        drop(inner);
+        retired.remove()?;
         Ok(deleted)
     }
 }

@@ -1,5 +1,8 @@
 //! One segment: a `.log` file with its indexes. Only the last segment of a log is written.
 
+mod lookup;
+mod timestamps;
+
 use std::collections::VecDeque;
 use std::fs::{self, File, OpenOptions};
 use std::io::IoSlice;
@@ -7,12 +10,15 @@ use std::ops::Range;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, OnceLock};
 
+use parking_lot::Mutex;
+
 use super::config::LogConfig;
 use super::error::{IoContext, LogError};
 use super::files::{FileKind, replace_unsynced, segment_file_name};
-use super::index::{Entry as _, IndexView, MemoryIndex, OffsetEntry, TimeEntry};
+use super::index::{Entry as _, IndexWindow, MemoryIndex, OffsetEntry, TimeEntry};
 use super::open_files::{FileSlot, OPEN_FILES};
-use super::scan::{LOOKUP_CHUNK, LogEntry, Named, SCAN_CHUNK, Scanner, Step};
+use super::scan::{LogEntry, Named, SCAN_CHUNK, Scanner, Step};
+use super::source::Source;
 use super::txn_index::truncate_txn_index;
 use logbus_model::{Offset, TimestampMs};
 
@@ -66,6 +72,8 @@ pub(crate) struct Segment {
     sealed_max: OnceLock<MaxTimestamp>,
     misdated: OnceLock<bool>,
     active: Option<Box<Active>>,
+    /// Of a sealed segment that is being read: the part of its offset index that was wanted last.
+    window: Mutex<Option<Box<IndexWindow<OffsetEntry>>>>,
     file: FileSlot,
 }
 
@@ -87,6 +95,7 @@ impl Segment {
             sealed_max: OnceLock::new(),
             misdated: OnceLock::new(),
             active: None,
+            window: Mutex::default(),
             file: FileSlot::default(),
         }
     }
@@ -271,245 +280,6 @@ impl Segment {
         (hasher.finish() % most as u64) as i64
     }
 
-    /// Timestamp of the first batch; none in an empty segment.
-    pub(crate) fn first_timestamp(&self) -> Result<TimestampMs, LogError> {
-        if let Some(first) = self.first_timestamp.get() {
-            return Ok(*first);
-        }
-        if self.size == 0 {
-            return Ok(TimestampMs::NONE);
-        }
-        let file = self.file()?;
-        match Scanner::new(&file, self.name(), 0, self.size, LOOKUP_CHUNK).next()? {
-            Step::Entry(entry) => Ok(*self.first_timestamp.get_or_init(|| entry.max_timestamp)),
-            _ => Ok(TimestampMs::NONE),
-        }
-    }
-
-    /// The largest timestamp; [`TimestampMs::NONE`] if no batch has one.
-    pub(crate) fn max_timestamp(&self) -> Result<MaxTimestamp, LogError> {
-        if let Some(active) = &self.active {
-            return Ok(active.max);
-        }
-        if let Some(max) = self.sealed_max.get() {
-            return Ok(*max);
-        }
-        let none = MaxTimestamp { timestamp: TimestampMs::NONE, offset: self.base };
-        if self.size == 0 {
-            return Ok(none);
-        }
-        let max = match IndexView::<TimeEntry>::open(&self.path(FileKind::TimeIndex))?.last()? {
-            None => none,
-            Some(e) => {
-                let named =
-                    MaxTimestamp { timestamp: TimestampMs(e.timestamp), offset: self.base + i64::from(e.offset) };
-                if self.bears(named)? { named } else { self.largest_timestamp(none)? }
-            }
-        };
-        Ok(*self.sealed_max.get_or_init(|| max))
-    }
-
-    /// Whether a batch is as an entry of the time index names it: an index has no checksum.
-    fn bears(&self, named: MaxTimestamp) -> Result<bool, LogError> {
-        match self.entry_of(named.offset) {
-            Ok(entry) => Ok(entry.is_some_and(|entry| names(named, &entry))),
-            Err(LogError::Corrupt { .. }) => Ok(false),
-            Err(fault) => Err(fault),
-        }
-    }
-
-    /// The largest timestamp by the batches themselves, as far as they can be read.
-    fn largest_timestamp(&self, none: MaxTimestamp) -> Result<MaxTimestamp, LogError> {
-        let file = self.file()?;
-        let mut scanner = Scanner::new(&file, self.name(), 0, self.size, 16 * LOOKUP_CHUNK);
-        let mut max = none;
-        while let Step::Entry(entry) = scanner.next()? {
-            if entry.max_timestamp > max.timestamp {
-                max = MaxTimestamp { timestamp: entry.max_timestamp, offset: entry.last_offset };
-            }
-        }
-        Ok(max)
-    }
-
-    /// The largest timestamp, or the file's own time where batches have none: the age for retention.
-    pub(crate) fn age_basis(&self) -> Result<TimestampMs, LogError> {
-        let max = self.max_timestamp()?.timestamp;
-        if max.0 >= 0 { Ok(max) } else { self.last_write() }
-    }
-
-    /// Whether the first or the last batch of a sealed segment, which ends at `end`, claims times that cannot be true: an index
-    /// by time is of no use then, nor is the largest claim.
-    pub(crate) fn is_misdated(&self, end: Offset) -> Result<bool, LogError> {
-        if let Some(known) = self.misdated.get() {
-            return Ok(*known);
-        }
-        let mut found = false;
-        for offset in [self.base, end + -1] {
-            found |= match self.entry_of(offset) {
-                Ok(entry) => entry.is_some_and(|entry| entry.is_misdated()),
-                // What cannot be read says nothing.
-                Err(LogError::Corrupt { .. }) => false,
-                Err(fault) => return Err(fault),
-            };
-        }
-        // More may come while it is written.
-        Ok(if self.active.is_none() { *self.misdated.get_or_init(|| found) } else { found })
-    }
-
-    /// When the file was last written.
-    pub(crate) fn last_write(&self) -> Result<TimestampMs, LogError> {
-        let path = self.path(FileKind::Log);
-        let modified = fs::metadata(&path).and_then(|m| m.modified()).at("stat", &path)?;
-        let since = modified.duration_since(std::time::UNIX_EPOCH).unwrap_or_default();
-        Ok(TimestampMs(i64::try_from(since.as_millis()).unwrap_or(i64::MAX)))
-    }
-
-    fn offsets<R>(&self, with: impl FnOnce(IndexView<'_, OffsetEntry>) -> Result<R, LogError>) -> Result<R, LogError> {
-        match &self.active {
-            Some(active) => with(IndexView::Memory(active.offsets.entries())),
-            None => with(IndexView::open(&self.path(FileKind::OffsetIndex))?),
-        }
-    }
-
-    fn times<R>(&self, with: impl FnOnce(IndexView<'_, TimeEntry>) -> Result<R, LogError>) -> Result<R, LogError> {
-        match &self.active {
-            Some(active) => with(IndexView::Memory(active.times.entries())),
-            None => with(IndexView::open(&self.path(FileKind::TimeIndex))?),
-        }
-    }
-
-    /// Position of the first entry whose last offset is at or after `offset`; `None` if there is none.
-    pub(crate) fn position_of(&self, offset: Offset) -> Result<Option<u64>, LogError> {
-        let relative = self.relative(offset);
-        if let Some(active) = &self.active {
-            let n = active.recent.partition_point(|r| r.last < relative);
-            if let Some(recent) = active.recent.get(n)
-                && (n > 0 || recent.base <= relative)
-            {
-                return Ok(Some(u64::from(recent.position)));
-            }
-        }
-        Ok(self.entry_of(offset)?.map(|entry| entry.position))
-    }
-
-    /// The first entry whose last offset is at or after `offset`.
-    pub(crate) fn entry_of(&self, offset: Offset) -> Result<Option<LogEntry>, LogError> {
-        if self.size == 0 {
-            return Ok(None);
-        }
-        let relative = self.relative(offset);
-        let floor = self.offsets(|index| index.last_where(|e| e.offset <= relative))?;
-        let file = self.file()?;
-        let mut scanner = self.scanner_at(floor, &file)?;
-        let mut next = self.base;
-        loop {
-            let position = scanner.position();
-            match scanner.next()? {
-                // No checksum covers the offset of a batch: those around it tell.
-                Step::Entry(entry) if entry.header.is_some() && entry.base_offset < next => {
-                    return Err(self.torn(position, &format!("offset {} before {next}", entry.base_offset)));
-                }
-                Step::Entry(entry) if entry.last_offset >= offset => return Ok(Some(entry)),
-                Step::Entry(entry) => next = entry.last_offset.next(),
-                Step::End => return Ok(None),
-                Step::Torn(reason) => return Err(self.torn(scanner.position(), &reason)),
-            }
-        }
-    }
-
-    /// A scanner at an indexed batch. An index has no checksum, so that its word is checked: if the batch that it
-    /// names is not there, the scan begins at the start of the file.
-    fn scanner_at<'a>(&'a self, entry: Option<OffsetEntry>, file: &'a File) -> Result<Scanner<'a>, LogError> {
-        if let Some(entry) = entry
-            && let Some(scanner) = self.scanner_where_named(entry, file)?
-        {
-            return Ok(scanner);
-        }
-        Ok(Scanner::new(file, self.name(), 0, self.size, LOOKUP_CHUNK))
-    }
-
-    /// A scanner at the batch that an index names, if it is there.
-    fn scanner_where_named<'a>(&'a self, entry: OffsetEntry, file: &'a File) -> Result<Option<Scanner<'a>>, LogError> {
-        let position = u64::from(entry.position);
-        if position >= self.size {
-            return Ok(None);
-        }
-        let mut scanner = Scanner::new(file, self.name(), position, self.size, LOOKUP_CHUNK);
-        let expected = self.base + i64::from(entry.offset);
-        if !matches!(scanner.next()?, Step::Entry(found) if found.last_offset == expected) {
-            return Ok(None);
-        }
-        scanner.rewind_to(position);
-        Ok(Some(scanner))
-    }
-
-    pub(crate) fn torn(&self, position: u64, reason: &str) -> LogError {
-        LogError::corrupt(&self.path(FileKind::Log), format!("no batch at position {position}: {reason}"))
-    }
-
-    /// A batch boundary in `(from, most]`, as near to `most` as the index knows, and the offset before which all
-    /// batches up to there lie. `None` if the index has none.
-    pub(crate) fn boundary_before(&self, from: u64, most: u64) -> Result<Option<(u64, Offset)>, LogError> {
-        let found = self.offsets(|index| index.last_where(|e| u64::from(e.position) <= most))?;
-        let Some(entry) = found.filter(|e| u64::from(e.position) > from) else { return Ok(None) };
-        // What this process wrote, and indexed in memory, is as it is named.
-        let is_own = self.active.is_some() && u64::from(entry.position) >= self.written_from;
-        let is_there = is_own || self.scanner_where_named(entry, &*self.file()?)?.is_some();
-        Ok(is_there.then(|| (u64::from(entry.position), self.base + i64::from(entry.offset))))
-    }
-
-    /// The first entry that may have a timestamp at or after `timestamp`, at or after `from`. The index is no help where
-    /// batches are misdated.
-    pub(crate) fn entry_of_timestamp(
-        &self,
-        timestamp: TimestampMs,
-        from: Offset,
-        is_misdated: bool,
-    ) -> Result<Option<LogEntry>, LogError> {
-        let floor =
-            if is_misdated { None } else { self.times(|index| index.last_where(|e| e.timestamp <= timestamp.0))? };
-        let floor = floor
-            .map(|e| MaxTimestamp { timestamp: TimestampMs(e.timestamp), offset: self.base + i64::from(e.offset) });
-        let known = match floor {
-            Some(named) if self.bears(named)? => named.offset,
-            _ => self.base,
-        };
-        // The entry at the floor may itself bear the timestamp, and is found by its last offset.
-        let Some(first) = self.entry_of(known.max(from))? else { return Ok(None) };
-        let file = self.file()?;
-        let mut scanner = Scanner::new(&file, self.name(), first.position, self.size, LOOKUP_CHUNK);
-        loop {
-            match scanner.next()? {
-                Step::Entry(entry)
-                    if (entry.max_timestamp >= timestamp || entry.is_misdated()) && entry.last_offset >= from =>
-                {
-                    return Ok(Some(entry));
-                }
-                Step::Entry(_) => {}
-                Step::End => return Ok(None),
-                Step::Torn(reason) => return Err(self.torn(scanner.position(), &reason)),
-            }
-        }
-    }
-
-    /// The offset after the last entry: the index's last entry, then a walk.
-    pub(crate) fn next_offset(&self) -> Result<Offset, LogError> {
-        if self.size == 0 {
-            return Ok(self.base);
-        }
-        let last = self.offsets(|index| index.last())?;
-        let file = self.file()?;
-        let mut scanner = self.scanner_at(last, &file)?;
-        let mut next = self.base;
-        loop {
-            match scanner.next()? {
-                Step::Entry(entry) => next = entry.last_offset.next(),
-                Step::End => return Ok(next),
-                Step::Torn(reason) => return Err(self.torn(scanner.position(), &reason)),
-            }
-        }
-    }
-
     /// Brings the index files up to memory.
     pub(crate) fn write_indexes(&mut self) -> Result<(), LogError> {
         let (offsets, times) = (self.path(FileKind::OffsetIndex), self.path(FileKind::TimeIndex));
@@ -532,6 +302,7 @@ impl Segment {
         self.write_indexes()?;
         if let Some(active) = self.active.take() {
             self.sealed_max = OnceLock::from(active.max);
+            *self.window.get_mut() = None;
         }
         Ok(())
     }
@@ -539,12 +310,13 @@ impl Segment {
     /// Closes the file; reads that are under way keep theirs.
     pub(crate) fn release(&self) {
         self.file.release();
+        *self.window.lock() = None;
     }
 
     /// Cuts the segment before the first entry that reaches `offset`. Bytes removed.
     pub(crate) fn truncate_to(&mut self, offset: Offset, config: &LogConfig) -> Result<u64, LogError> {
         // What stands before the first batch asks for no look at it: it may not be sound.
-        let position = if offset <= self.base { Some(0) } else { self.position_of(offset)? };
+        let position = if offset <= self.base { Some(0) } else { self.position_of(offset, Source::Disk)? };
         let Some(position) = position else { return Ok(0) };
         self.activate(config)?;
         let cut = self.size - position;
@@ -694,11 +466,6 @@ fn write_at(file: &File, slices: &mut [IoSlice<'_>], mut at: u64) -> Result<u64,
         }
     }
     Ok(at)
-}
-
-/// Whether an entry is the one that a time index names.
-fn names(named: MaxTimestamp, entry: &LogEntry) -> bool {
-    entry.last_offset == named.offset && (entry.header.is_none() || entry.max_timestamp == named.timestamp)
 }
 
 impl Active {

@@ -1,0 +1,65 @@
+//! Retention by how full a disk is.
+
+use std::path::Path;
+
+use tracing::{info, warn};
+
+use super::broker::Broker;
+use super::log_dirs::LogDir;
+use logbus_config::BrokerConfig;
+
+/// `log.retention.disk.usage.percent`: while a disk is fuller than that, its oldest closed segment goes, of whatever
+/// partition.
+pub(super) fn relieve_disks(broker: &Broker, config: &BrokerConfig) {
+    let limit = config.log_retention_disk_usage_percent();
+    if limit >= 100 {
+        return;
+    }
+    for dir in broker.replicas.dirs().iter().filter(|dir| !dir.is_offline()) {
+        while let Some(used) = used_percent(dir.path()).filter(|used| *used > limit) {
+            if !delete_oldest_in(broker, dir, used, limit) {
+                warn!(dir = %dir.path().display(), used, limit, "disk is over log.retention.disk.usage.percent, and no closed segment is left to delete");
+                break;
+            }
+        }
+    }
+}
+
+fn delete_oldest_in(broker: &Broker, dir: &LogDir, used: i32, limit: i32) -> bool {
+    let partitions = broker.replicas.all();
+    let oldest = partitions
+        .iter()
+        .filter(|p| !p.is_offline() && !p.is_unopened() && *p.log_dir() == *dir.path() && !p.name().topic.is_internal())
+        .filter_map(|p| {
+            let inner = p.lock();
+            let oldest = inner.log.made()?.oldest_closed_segment(inner.state.high_watermark()).ok().flatten();
+            oldest.map(|segment| (segment.timestamp, p))
+        })
+        .min_by_key(|(timestamp, _)| *timestamp);
+    let Some((_, partition)) = oldest else { return false };
+    let deleted = {
+        let mut inner = partition.lock();
+        let high_watermark = inner.state.high_watermark();
+        inner.log.delete_oldest_closed(high_watermark)
+    };
+    match deleted {
+        Ok(Some(segment)) => {
+            info!(partition = %partition.name(), base_offset = %segment.segment.base, bytes = segment.segment.size, used, limit, "segment deleted: disk usage is over log.retention.disk.usage.percent");
+            true
+        }
+        Ok(None) => false,
+        Err(fault) => {
+            partition.fault(&fault);
+            broker.replicas.partition_failed(partition);
+            false
+        }
+    }
+}
+
+/// How full the file system of `path` is, as `df` counts it.
+fn used_percent(path: &Path) -> Option<i32> {
+    let stat = rustix::fs::statvfs(path).ok()?;
+    let used = stat.f_blocks.saturating_sub(stat.f_bfree);
+    let usable = used + stat.f_bavail;
+    i32::try_from((used * 100).div_ceil(usable.max(1))).ok()
+}

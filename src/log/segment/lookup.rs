@@ -1,0 +1,149 @@
+//! Finding a batch in a segment by its offset or position: the index, then a walk over headers.
+
+use std::fs::File;
+
+use super::Segment;
+use crate::error::LogError;
+use crate::files::FileKind;
+use crate::index::{IndexView, OffsetEntry};
+use crate::scan::{LogEntry, Scanner, Step};
+use crate::source::Source;
+use logbus_model::Offset;
+
+impl Segment {
+    /// The last entry of the offset index for which `holds` is true, given that it is true for a prefix.
+    fn indexed(&self, source: Source, holds: impl Fn(OffsetEntry) -> bool) -> Result<Option<OffsetEntry>, LogError> {
+        if let Some(active) = &self.active {
+            return IndexView::Memory(active.offsets.entries()).last_where(holds);
+        }
+        let mut window = self.window.lock();
+        let window = match &mut *window {
+            Some(window) if window.covers(&holds) => window,
+            other => {
+                let path = self.path(FileKind::OffsetIndex);
+                other.insert(Box::new(IndexView::open_from(&path, source)?.window(&holds)?))
+            }
+        };
+        IndexView::Memory(window.entries()).last_where(holds)
+    }
+
+    /// Position of the first entry whose last offset is at or after `offset`; `None` if there is none.
+    pub(crate) fn position_of(&self, offset: Offset, source: Source) -> Result<Option<u64>, LogError> {
+        let relative = self.relative(offset);
+        if let Some(active) = &self.active {
+            let n = active.recent.partition_point(|r| r.last < relative);
+            if let Some(recent) = active.recent.get(n)
+                && (n > 0 || recent.base <= relative)
+            {
+                return Ok(Some(u64::from(recent.position)));
+            }
+        }
+        Ok(self.find(offset, source)?.map(|entry| entry.position))
+    }
+
+    /// The first entry whose last offset is at or after `offset`.
+    pub(crate) fn entry_of(&self, offset: Offset) -> Result<Option<LogEntry>, LogError> {
+        self.find(offset, Source::Disk)
+    }
+
+    fn find(&self, offset: Offset, source: Source) -> Result<Option<LogEntry>, LogError> {
+        if self.size == 0 {
+            return Ok(None);
+        }
+        let relative = self.relative(offset);
+        let floor = self.indexed(source, |e| e.offset <= relative)?;
+        let file = self.file()?;
+        let mut scanner = self.scanner_at(floor, &file, source)?;
+        let mut next = self.base;
+        loop {
+            let position = scanner.position();
+            match scanner.next()? {
+                // No checksum covers the offset of a batch: those around it tell.
+                Step::Entry(entry) if entry.header.is_some() && entry.base_offset < next => {
+                    return Err(self.torn(position, &format!("offset {} before {next}", entry.base_offset)));
+                }
+                Step::Entry(entry) if entry.last_offset >= offset => return Ok(Some(entry)),
+                Step::Entry(entry) => next = entry.last_offset.next(),
+                Step::End => return Ok(None),
+                Step::Torn(reason) => return Err(self.torn(scanner.position(), &reason)),
+            }
+        }
+    }
+
+    /// A scanner at an indexed batch. An index has no checksum, so that its word is checked: if the batch that it
+    /// names is not there, the scan begins at the start of the file.
+    fn scanner_at<'a>(
+        &'a self,
+        entry: Option<OffsetEntry>,
+        file: &'a File,
+        source: Source,
+    ) -> Result<Scanner<'a>, LogError> {
+        if let Some(entry) = entry
+            && let Some(scanner) = self.scanner_where_named(entry, file, source)?
+        {
+            return Ok(scanner);
+        }
+        Ok(Scanner::of_headers(file, self.name(), 0, self.size, source))
+    }
+
+    /// A scanner at the batch that an index names, if it is there.
+    fn scanner_where_named<'a>(
+        &'a self,
+        entry: OffsetEntry,
+        file: &'a File,
+        source: Source,
+    ) -> Result<Option<Scanner<'a>>, LogError> {
+        let position = u64::from(entry.position);
+        if position >= self.size {
+            return Ok(None);
+        }
+        let mut scanner = Scanner::of_headers(file, self.name(), position, self.size, source);
+        let expected = self.base + i64::from(entry.offset);
+        if !matches!(scanner.next()?, Step::Entry(found) if found.last_offset == expected) {
+            return Ok(None);
+        }
+        scanner.rewind_to(position);
+        Ok(Some(scanner))
+    }
+
+    pub(crate) fn torn(&self, position: u64, reason: &str) -> LogError {
+        LogError::corrupt(&self.path(FileKind::Log), format!("no batch at position {position}: {reason}"))
+    }
+
+    /// A batch boundary in `(from, most]`, as near to `most` as the index knows, and the offset before which all
+    /// batches up to there lie. `None` if the index has none.
+    pub(crate) fn boundary_before(
+        &self,
+        from: u64,
+        most: u64,
+        source: Source,
+    ) -> Result<Option<(u64, Offset)>, LogError> {
+        let found = self.indexed(source, |e| u64::from(e.position) <= most)?;
+        let Some(entry) = found.filter(|e| u64::from(e.position) > from) else { return Ok(None) };
+        // What this process wrote, and indexed in memory, is as it is named.
+        let is_own = self.active.is_some() && u64::from(entry.position) >= self.written_from;
+        let is_there = is_own || self.scanner_where_named(entry, &*self.file()?, source)?.is_some();
+        Ok(is_there.then(|| (u64::from(entry.position), self.base + i64::from(entry.offset))))
+    }
+
+    /// The offset after the last entry: the index's last entry, then a walk.
+    pub(crate) fn next_offset(&self) -> Result<Offset, LogError> {
+        if self.size == 0 {
+            return Ok(self.base);
+        }
+        let last = match &self.active {
+            Some(active) => active.offsets.entries().last().copied(),
+            None => IndexView::open(&self.path(FileKind::OffsetIndex))?.last()?,
+        };
+        let file = self.file()?;
+        let mut scanner = self.scanner_at(last, &file, Source::Disk)?;
+        let mut next = self.base;
+        loop {
+            match scanner.next()? {
+                Step::Entry(entry) => next = entry.last_offset.next(),
+                Step::End => return Ok(next),
+                Step::Torn(reason) => return Err(self.torn(scanner.position(), &reason)),
+            }
+        }
+    }
+}

@@ -1,0 +1,151 @@
+//! The times of a segment: its first and largest timestamp, its age, and the search by time.
+
+use std::fs;
+
+use super::{MaxTimestamp, Segment};
+use crate::error::{IoContext, LogError};
+use crate::files::FileKind;
+use crate::index::{IndexView, TimeEntry};
+use crate::scan::{LOOKUP_CHUNK, LogEntry, Scanner, Step};
+use logbus_model::{Offset, TimestampMs};
+
+impl Segment {
+    /// Timestamp of the first batch; none in an empty segment.
+    pub(crate) fn first_timestamp(&self) -> Result<TimestampMs, LogError> {
+        if let Some(first) = self.first_timestamp.get() {
+            return Ok(*first);
+        }
+        if self.size == 0 {
+            return Ok(TimestampMs::NONE);
+        }
+        let file = self.file()?;
+        match Scanner::new(&file, self.name(), 0, self.size, LOOKUP_CHUNK).next()? {
+            Step::Entry(entry) => Ok(*self.first_timestamp.get_or_init(|| entry.max_timestamp)),
+            _ => Ok(TimestampMs::NONE),
+        }
+    }
+
+    /// The largest timestamp; [`TimestampMs::NONE`] if no batch has one.
+    pub(crate) fn max_timestamp(&self) -> Result<MaxTimestamp, LogError> {
+        if let Some(active) = &self.active {
+            return Ok(active.max);
+        }
+        if let Some(max) = self.sealed_max.get() {
+            return Ok(*max);
+        }
+        let none = MaxTimestamp { timestamp: TimestampMs::NONE, offset: self.base };
+        if self.size == 0 {
+            return Ok(none);
+        }
+        let max = match IndexView::<TimeEntry>::open(&self.path(FileKind::TimeIndex))?.last()? {
+            None => none,
+            Some(e) => {
+                let named =
+                    MaxTimestamp { timestamp: TimestampMs(e.timestamp), offset: self.base + i64::from(e.offset) };
+                if self.bears(named)? { named } else { self.largest_timestamp(none)? }
+            }
+        };
+        Ok(*self.sealed_max.get_or_init(|| max))
+    }
+
+    /// Whether a batch is as an entry of the time index names it: an index has no checksum.
+    fn bears(&self, named: MaxTimestamp) -> Result<bool, LogError> {
+        match self.entry_of(named.offset) {
+            Ok(entry) => Ok(entry.is_some_and(|entry| names(named, &entry))),
+            Err(LogError::Corrupt { .. }) => Ok(false),
+            Err(fault) => Err(fault),
+        }
+    }
+
+    /// The largest timestamp by the batches themselves, as far as they can be read.
+    fn largest_timestamp(&self, none: MaxTimestamp) -> Result<MaxTimestamp, LogError> {
+        let file = self.file()?;
+        let mut scanner = Scanner::new(&file, self.name(), 0, self.size, 16 * LOOKUP_CHUNK);
+        let mut max = none;
+        while let Step::Entry(entry) = scanner.next()? {
+            if entry.max_timestamp > max.timestamp {
+                max = MaxTimestamp { timestamp: entry.max_timestamp, offset: entry.last_offset };
+            }
+        }
+        Ok(max)
+    }
+
+    /// The largest timestamp, or the file's own time where batches have none: the age for retention.
+    pub(crate) fn age_basis(&self) -> Result<TimestampMs, LogError> {
+        let max = self.max_timestamp()?.timestamp;
+        if max.0 >= 0 { Ok(max) } else { self.last_write() }
+    }
+
+    /// Whether the first or the last batch of a sealed segment, which ends at `end`, claims times that cannot be true: an index
+    /// by time is of no use then, nor is the largest claim.
+    pub(crate) fn is_misdated(&self, end: Offset) -> Result<bool, LogError> {
+        if let Some(known) = self.misdated.get() {
+            return Ok(*known);
+        }
+        let mut found = false;
+        for offset in [self.base, end + -1] {
+            found |= match self.entry_of(offset) {
+                Ok(entry) => entry.is_some_and(|entry| entry.is_misdated()),
+                // What cannot be read says nothing.
+                Err(LogError::Corrupt { .. }) => false,
+                Err(fault) => return Err(fault),
+            };
+        }
+        // More may come while it is written.
+        Ok(if self.active.is_none() { *self.misdated.get_or_init(|| found) } else { found })
+    }
+
+    /// When the file was last written.
+    pub(crate) fn last_write(&self) -> Result<TimestampMs, LogError> {
+        let path = self.path(FileKind::Log);
+        let modified = fs::metadata(&path).and_then(|m| m.modified()).at("stat", &path)?;
+        let since = modified.duration_since(std::time::UNIX_EPOCH).unwrap_or_default();
+        Ok(TimestampMs(i64::try_from(since.as_millis()).unwrap_or(i64::MAX)))
+    }
+
+    fn times<R>(&self, with: impl FnOnce(IndexView<'_, TimeEntry>) -> Result<R, LogError>) -> Result<R, LogError> {
+        match &self.active {
+            Some(active) => with(IndexView::Memory(active.times.entries())),
+            None => with(IndexView::open(&self.path(FileKind::TimeIndex))?),
+        }
+    }
+
+    /// The first entry that may have a timestamp at or after `timestamp`, at or after `from`. The index is no help where
+    /// batches are misdated.
+    pub(crate) fn entry_of_timestamp(
+        &self,
+        timestamp: TimestampMs,
+        from: Offset,
+        is_misdated: bool,
+    ) -> Result<Option<LogEntry>, LogError> {
+        let floor =
+            if is_misdated { None } else { self.times(|index| index.last_where(|e| e.timestamp <= timestamp.0))? };
+        let floor = floor
+            .map(|e| MaxTimestamp { timestamp: TimestampMs(e.timestamp), offset: self.base + i64::from(e.offset) });
+        let known = match floor {
+            Some(named) if self.bears(named)? => named.offset,
+            _ => self.base,
+        };
+        // The entry at the floor may itself bear the timestamp, and is found by its last offset.
+        let Some(first) = self.entry_of(known.max(from))? else { return Ok(None) };
+        let file = self.file()?;
+        let mut scanner = Scanner::new(&file, self.name(), first.position, self.size, LOOKUP_CHUNK);
+        loop {
+            match scanner.next()? {
+                Step::Entry(entry)
+                    if (entry.max_timestamp >= timestamp || entry.is_misdated()) && entry.last_offset >= from =>
+                {
+                    return Ok(Some(entry));
+                }
+                Step::Entry(_) => {}
+                Step::End => return Ok(None),
+                Step::Torn(reason) => return Err(self.torn(scanner.position(), &reason)),
+            }
+        }
+    }
+}
+
+/// Whether an entry is the one that a time index names.
+fn names(named: MaxTimestamp, entry: &LogEntry) -> bool {
+    entry.last_offset == named.offset && (entry.header.is_none() || entry.max_timestamp == named.timestamp)
+}
