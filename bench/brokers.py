@@ -190,7 +190,7 @@ class Process(Contestant):
                 time.sleep(0.1)
 
     def delete(self, topic):
-        run([self.tools.logbus, "topics", "delete", topic, "--yes", "-b", self.address], timeout=120)
+        run([self.tools.logbus, "topics", "delete", topic, "--yes", "--timeout", "110s", "-b", self.address], timeout=120)
 
 
 class Logbus(Process):

@@ -1,6 +1,7 @@
 """The three clients: our light one, librdkafka, and the Java tools. Each gives a `Load`."""
 
 import contextlib
+import ctypes.util
 import json
 import os
 import re
@@ -185,10 +186,12 @@ class Librdkafka:
         found = re.findall(r"(\d+) delivered .*? in (\d+)ms: (\d+) msgs/s", out)
         return self._load(found, records, size, client, cpu, out)
 
-    def consume(self, broker, topic, records, size, one_core=False):
-        """Its two threads hold each other up where both run all the time; on one core they take turns."""
+    def consume(self, broker, topic, records, size, jemalloc=False):
+        """One of its threads allocates what the other frees: with glibc's allocator they wait for its lock."""
+        if jemalloc and not ctypes.util.find_library("jemalloc"):
+            raise RuntimeError("there is no jemalloc: install the package libjemalloc2")
         command = [
-            *(["taskset", "-c", "1"] if one_core else []),
+            *(["env", "LD_PRELOAD=libjemalloc.so.2"] if jemalloc else []),
             self.binary,
             "-C",
             "-q",

@@ -34,10 +34,8 @@ def raise_file_limit():
 
 
 def cpu_seconds(pid):
-    """User and system time of a process, in steps of 10 ms."""
-    with open(f"/proc/{pid}/stat") as f:
-        fields = f.read().rsplit(")", 1)[1].split()
-    return (int(fields[11]) + int(fields[12])) / TICK
+    """User and system time of a process, by its own clock (clock_getcpuclockid)."""
+    return time.clock_gettime(~pid << 3 | 2)
 
 
 def memory_bytes(pid):
@@ -49,6 +47,12 @@ def memory_bytes(pid):
             if name in ("VmRSS", "VmHWM"):
                 found[name] = int(rest.split()[0]) * 1024
     return found["VmRSS"], found["VmHWM"]
+
+
+def bytes_read(pid):
+    """What a process had fetched from a disk so far."""
+    with open(f"/proc/{pid}/io") as f:
+        return next(int(line.split()[1]) for line in f if line.startswith("read_bytes:"))
 
 
 def open_files(pid):

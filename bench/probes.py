@@ -44,7 +44,10 @@ def prewarm(size):
     size = min(size, int(machine.available_bytes() * 0.8))
     if size < MIB:
         return
-    with mmap.mmap(-1, size) as memory:
+    with mmap.mmap(-1, size, flags=mmap.MAP_PRIVATE) as memory:
+        # Huge pages are freed in a moment; small ones take so long that the host has the first back before the run begins.
+        with contextlib.suppress(OSError):
+            memory.madvise(mmap.MADV_HUGEPAGE)
         try:
             memory.madvise(MADV_POPULATE_WRITE)
         except (OSError, ValueError):

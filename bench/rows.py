@@ -1,0 +1,247 @@
+"""The loads that bench/pairs.py puts on brokers by turns, and what is read of each."""
+
+import glob
+import json
+import os
+from collections.abc import Callable
+from dataclasses import dataclass, field
+from typing import Any
+
+import brokers
+import probes
+
+import machine
+
+# Every record is on the disk before its answer.
+SYNCED: dict[str, object] = {"flush_messages": 1}
+# More than a consumer reads from a disk in a turn.
+COLD_RECORDS = 10_700_000
+# Topics of the loads that a row holds its own against.
+BESIDE, FEW = "beside", "few"
+# What a run has of each broker, by figure.
+Readings = dict[str, float]
+
+
+@dataclass(frozen=True)
+class Clients:
+    """Who loads the brokers."""
+
+    light: Any
+    librdkafka: Any
+
+
+Measure = Callable[[Clients, brokers.Process, str], Readings]
+
+
+@dataclass(frozen=True)
+class Row:
+    """A load of a few seconds, and what is read of it."""
+
+    name: str
+    title: str
+    measure: Measure
+    # What a topic needs to hold before; without it each turn has a new one.
+    prepare: Callable[[Clients, brokers.Process, str], None] | None = None
+    partitions: int = 1
+    configs: dict[str, object] = field(default_factory=dict)
+
+
+class Floor(brokers.Process):
+    """No broker: a thread that receives and writes bytes, one that sends them from a file, threads that sync together."""
+
+    def start(self, seconds: float = 0) -> float:
+        return 0
+
+    def create(self, topic: str, partitions: int = 1, **configs: object) -> None:
+        pass
+
+    def delete(self, topic: str) -> None:
+        pass
+
+
+def settle(writes: int) -> None:
+    """Before a load: none pays for what the last one left to the disk, nor for pages that the host has to find first."""
+    os.sync()
+    probes.prewarm(writes * 3 // 2)
+
+
+def cached(broker: brokers.Process, topic: str) -> None:
+    """Before a read from memory: some systems take pages that nobody touched for seconds."""
+    for path in glob.glob(os.path.join(broker.data, f"{topic}-0", "*.log")):
+        with open(path, "rb", buffering=0) as file:
+            while file.read(1 << 20):
+                pass
+
+
+def readings(load: Any) -> Readings:
+    return {"MB/s": load.mb_per_second, "CPU s/GB": load.cpu_per_gb}
+
+
+def on_the_wire(load: Any) -> Readings:
+    return {"MB/s": load.wire_bytes / load.seconds / 1e6, "CPU s/GB": load.cpu_per_gb}
+
+
+def produce(size: int, records: int, batch_records: int | None = None) -> Measure:
+    def measure(by: Clients, broker: brokers.Process, topic: str) -> Readings:
+        settle(size * records)
+        if isinstance(broker, Floor):
+            return on_the_wire(by.light.floor(size * records, broker.directory)[0])
+        return on_the_wire(by.light.produce(broker, topic, records, size, batch_records))
+
+    return measure
+
+
+def written(size: int, records: int) -> Callable[[Clients, brokers.Process, str], None]:
+    def prepare(by: Clients, broker: brokers.Process, topic: str) -> None:
+        if not isinstance(broker, Floor):
+            by.light.produce(broker, topic, records, size)
+
+    return prepare
+
+
+def consume(size: int, records: int) -> Measure:
+    def measure(by: Clients, broker: brokers.Process, topic: str) -> Readings:
+        if isinstance(broker, Floor):
+            return on_the_wire(by.light.floor(size * records, broker.directory)[1])
+        cached(broker, topic)
+        return on_the_wire(by.light.consume(broker, topic, records))
+
+    return measure
+
+
+def librdkafka_produce(size: int, records: int) -> Measure:
+    def measure(by: Clients, broker: brokers.Process, topic: str) -> Readings:
+        # The client's queue takes as much again.
+        settle(2 * size * records)
+        return readings(by.librdkafka.produce(broker, topic, records, size))
+
+    return measure
+
+
+def librdkafka_consume(size: int, records: int, *, jemalloc: bool = False) -> Measure:
+    def measure(by: Clients, broker: brokers.Process, topic: str) -> Readings:
+        cached(broker, topic)
+        return readings(by.librdkafka.consume(broker, topic, records, size, jemalloc))
+
+    return measure
+
+
+def latency(rate: int) -> Measure:
+    def measure(by: Clients, broker: brokers.Process, topic: str) -> Readings:
+        by.light.latency(broker, topic, rate, 1, ack_only=True)
+        told = by.light.latency(broker, topic, rate, 2, ack_only=True)["ack"]
+        return {"p50 ms": told["p50_ms"], "p99 ms": told["p99_ms"]}
+
+    return measure
+
+
+def fan_out(consumers: int) -> Measure:
+    """100 MB/s in, and so many times as much out."""
+
+    def measure(by: Clients, broker: brokers.Process, topic: str) -> Readings:
+        settle(400_000_000)
+        told, cpu = by.light.fan_out(broker, topic, consumers, 100_000, 3)
+        return {"end-to-end p99 ms": told["end_to_end"]["p99_ms"], "CPU s/GB in": cpu / (told["sent"] / 1e6)}
+
+    return measure
+
+
+def catch_up(by: Clients, broker: brokers.Process, topic: str) -> Readings:
+    """The time of a request while a consumer has old records read from the disk."""
+    machine.drop_from_cache(broker.data)
+    without = by.light.latency(broker, BESIDE, 1_000, 2, ack_only=True)["ack"]["p99_ms"]
+    before = machine.bytes_read(broker.pid)
+    with by.light.consuming(broker, topic, COLD_RECORDS) as consumer:
+        during = by.light.latency(broker, BESIDE, 1_000, 2, ack_only=True)["ack"]["p99_ms"]
+        if consumer.poll() is not None:
+            raise RuntimeError("the consumer ended before the turn did: this disk needs more than COLD_RECORDS")
+    read = machine.bytes_read(broker.pid) - before
+    return {"p99 ms": during, "p99 ÷ that without": during / without, "MB/s read": read / 2e6}
+
+
+def cold(by: Clients, broker: brokers.Process, topic: str) -> None:
+    broker.create(BESIDE)
+    by.light.produce(broker, topic, COLD_RECORDS, 1000)
+
+
+def synced(producers: int) -> Measure:
+    """One record a request and under way."""
+
+    def measure(by: Clients, broker: brokers.Process, topic: str) -> Readings:
+        settle(100_000_000)
+        if isinstance(broker, Floor):
+            told = brokers.run([broker.tools.group_commit, broker.directory, str(producers), "1"])
+            return {"records/s": json.loads(told)["commits_per_second"]}
+        count = 400 * producers
+        load = by.light.produce(broker, topic, count, 1000, batch_records=1, in_flight=1, connections=producers)
+        return {"records/s": load.rate, "p99 ms": load.latency["p99_ms"]}
+
+    return measure
+
+
+def first_records(partitions: int) -> Measure:
+    """Every partition gets its first batch."""
+
+    def measure(by: Clients, broker: brokers.Process, topic: str) -> Readings:
+        settle(partitions * 32_000)
+        return {"seconds": by.light.produce(broker, topic, partitions * 16, 1000, batch_records=16).seconds}
+
+    return measure
+
+
+def passed(partitions: int) -> Callable[[Clients, brokers.Process, str], None]:
+    """The files of every partition are there."""
+    return lambda by, broker, topic: by.light.produce(broker, topic, partitions * 16, 1000, batch_records=16)
+
+
+def many_and_few(by: Clients, broker: brokers.Process, topic: str) -> None:
+    broker.create(FEW, 16)
+    passed(10_000)(by, broker, topic)
+
+
+def beside_few(by: Clients, broker: brokers.Process, topic: str) -> Readings:
+    """The same batches to many partitions and to sixteen."""
+    few, many = (produce(1000, 500_000, 16)(by, broker, name) for name in (FEW, topic))
+    return many | {"rate ÷ that of 16": many["MB/s"] / few["MB/s"]}
+
+
+ROWS = [
+    Row("produce-1k", "produce 1 KB", produce(1000, 1_000_000)),
+    Row("produce-100", "produce 100 B", produce(100, 9_000_000)),
+    Row("consume-1k", "consume 1 KB", consume(1000, 2_000_000), written(1000, 2_000_000)),
+    Row("consume-100", "consume 100 B", consume(100, 12_000_000), written(100, 12_000_000)),
+    Row("latency-1k", "produce 1,000/s", latency(1_000)),
+    Row("latency-20k", "produce 20,000/s", latency(20_000)),
+    Row("librdkafka-produce-1k", "librdkafka produces 1 KB", librdkafka_produce(1000, 600_000)),
+    Row("librdkafka-produce-100", "librdkafka produces 100 B", librdkafka_produce(100, 3_000_000)),
+    Row(
+        "librdkafka-consume-1k",
+        "librdkafka consumes 1 KB",
+        librdkafka_consume(1000, 2_000_000),
+        written(1000, 2_000_000),
+    ),
+    Row(
+        "librdkafka-consume-100",
+        "librdkafka consumes 100 B",
+        librdkafka_consume(100, 4_000_000),
+        written(100, 4_000_000),
+    ),
+    Row(
+        "librdkafka-consume-100-jemalloc",
+        "librdkafka with jemalloc consumes 100 B",
+        librdkafka_consume(100, 4_000_000, jemalloc=True),
+        written(100, 4_000_000),
+    ),
+    Row("active-16", "16 partitions in turn", produce(1000, 1_000_000, 16), passed(16), 16),
+    Row("active-2000", "2,000 partitions in turn", produce(1000, 1_000_000, 16), passed(2000), 2000),
+    Row("active-10000", "10,000 partitions in turn", beside_few, many_and_few, 10_000),
+    Row("first-2000", "first records to 2,000 partitions", first_records(2000), partitions=2000),
+    Row("first-10000", "first records to 10,000 partitions", first_records(10_000), partitions=10_000),
+    Row("synced-1", "a producer, synced before the answer", synced(1), configs=SYNCED),
+    Row("synced-16", "16 producers, synced before the answer", synced(16), configs=SYNCED),
+    Row("synced-100", "100 producers, synced before the answer", synced(100), configs=SYNCED),
+    Row("fan-out-1", "100 MB/s to a consumer", fan_out(1)),
+    Row("fan-out-3", "100 MB/s to 3 consumers", fan_out(3)),
+    Row("fan-out-10", "100 MB/s to 10 consumers", fan_out(10)),
+    Row("catch-up", "produce 1,000/s beside a cold read", catch_up, cold),
+]
