@@ -3,7 +3,7 @@ TARGET := $(or $(CARGO_TARGET_DIR),target)
 QUICK := $(abspath $(TARGET))/quick/logbus
 
 .DEFAULT_GOAL := help
-.PHONY: help run release test lint check unit flights parity parity-record runbooks contract sim chaos nightly golden package deny setup bench bench-row bench-smoke bench-baseline
+.PHONY: help run release test lint check unit soak flights parity parity-record runbooks contract sim chaos nightly golden package deny setup bench bench-row bench-smoke bench-baseline
 
 help: ## this list
 	@sed -n 's/^\([a-z-]*\):.*## \(.*\)/  make \1\t\2/p' $(MAKEFILE_LIST) | expand -t 23
@@ -31,6 +31,9 @@ check: lint ## for every few minutes of work: formatting, lints, unit tests; bui
 unit: ## the tests that need nothing installed and no process started
 	cargo test --profile quick --lib
 	cargo test --profile quick --test it house
+
+soak: setup ## the tests ten times beside three busy loops, as root: hours (SOAK="--runs 2" for less)
+	scripts/soak.py $(SOAK)
 
 flights: setup ## all 336,776 flights through every client (make test takes the first 40,000)
 	cargo build --profile quick --bin logbus
