@@ -26,8 +26,8 @@ pub fn repository() -> &'static Path {
 pub fn logbus(args: impl IntoIterator<Item = impl AsRef<OsStr>>) -> Command {
     let mut command = Command::new(logbus_bin());
     command.args(args).env_remove("LOGBUS_BOOTSTRAP_SERVER").env_remove("LOGBUS_PROFILE");
-    // What commands write as their way back does not belong in the repository.
-    command.env("LOGBUS_UNDO_DIR", env!("CARGO_TARGET_TMPDIR"));
+    // What commands write as their way back does not belong in the repository, nor to another run of the tests.
+    command.env("LOGBUS_UNDO_DIR", format!("{}/undo-{}", env!("CARGO_TARGET_TMPDIR"), std::process::id()));
     // The profiles of whoever runs the tests are none of their business.
     command.env("XDG_CONFIG_HOME", "/dev/null/config");
     command
