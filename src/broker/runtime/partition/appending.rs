@@ -88,7 +88,12 @@ impl Partition {
         match judged.and_then(|epoch| self.check_room().map(|()| epoch)) {
             Ok(epoch) => {
                 inner.check_vouched(batch).map_err(refuse)?;
-                self.append(inner, batch, epoch, acks, AppendOrigin::Client, now)
+                self.append(inner, batch, epoch, acks, AppendOrigin::Client, now).inspect_err(|refusal| {
+                    // This one found the disk full.
+                    if refusal.code == ErrorCode::KafkaStorageError && self.home.load().room.is_full() {
+                        inner.turn_away(&batch.header, refusal.code);
+                    }
+                })
             }
             Err(refusal) => {
                 inner.turn_away(&batch.header, refusal.code);
@@ -193,9 +198,10 @@ impl Partition {
     pub(super) fn refusal(&self, inner: &mut Inner, error: AppendError) -> ProduceRefusal {
         let code = match &error {
             AppendError::Producer(refusal) => match refusal {
-                ProducerRefusal::OutOfOrderSequence { producer_id, expected, .. } => {
-                    let gone = inner.clients.as_deref().map(|clients| &clients.turned_away);
-                    let gone = gone.and_then(|gone| gone.explains(*producer_id, *expected, TimestampMs::steady()));
+                ProducerRefusal::OutOfOrderSequence { producer_id, expected, got } => {
+                    let gone = inner.clients.as_deref_mut().map(|clients| &mut clients.turned_away);
+                    let gone =
+                        gone.and_then(|gone| gone.explains(*producer_id, *expected, *got, TimestampMs::steady()));
                     gone.unwrap_or(ErrorCode::OutOfOrderSequenceNumber)
                 }
                 ProducerRefusal::InvalidProducerEpoch { .. } => ErrorCode::InvalidProducerEpoch,
@@ -230,7 +236,7 @@ impl Inner {
     #[inline]
     pub(super) fn took(&mut self, header: &BatchHeader) {
         if let Some(clients) = self.clients.as_deref_mut() {
-            clients.turned_away.back(header.producer_id);
+            clients.turned_away.back(header.producer_id, header.base_sequence);
             clients.verifications.end(header.producer_id);
         }
     }

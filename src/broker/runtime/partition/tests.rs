@@ -313,3 +313,26 @@ fn what_follows_a_batch_that_was_turned_away_is_turned_away_with_it() {
     assert_eq!((send(1), send(2)), (Ok(Offset(1)), Ok(Offset(2))));
     assert_eq!(send(4), Err(ErrorCode::OutOfOrderSequenceNumber));
 }
+
+/// Told of a gap, librdkafka begins a new epoch and writes the first batch a second time.
+#[test]
+fn a_new_leader_tells_of_no_gap_while_batches_that_it_turned_away_are_on_their_way_back() {
+    let t = bench(1000, &[1]);
+    let send = |sequence| t.send(batch(Some(sequence)), Acks::All).map(|appended| appended.base_offset.get());
+    let elect = |leader, epoch| {
+        let before = t.partition.lock().state.assignment().clone();
+        let now = Assignment { leader, leader_epoch: LeaderEpoch(epoch), partition_epoch: epoch, ..before };
+        t.partition.assign(now).unwrap();
+    };
+    let not_now = Err(ErrorCode::NotLeaderOrFollower);
+    assert_eq!(send(0), Ok(0));
+    elect(BrokerId(2), 4);
+    // The client has no answer for the first, and hears of the next election before this replica does.
+    assert_eq!([send(0), send(1)], [not_now; 2]);
+    elect(ME, 5);
+    assert_eq!(send(2), not_now);
+    assert_eq!([send(0), send(3)], [Ok(0), not_now]);
+    assert_eq!([send(1), send(4)], [Ok(1), not_now]);
+    assert_eq!([send(2), send(3), send(4)], [Ok(2), Ok(3), Ok(4)]);
+    assert_eq!(send(6), Err(ErrorCode::OutOfOrderSequenceNumber), "this gap is one");
+}
