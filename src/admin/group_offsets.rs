@@ -13,10 +13,10 @@ use super::error::{Answer, ErrorBody, Problem};
 use super::groups::{GroupPath, group_place};
 use super::resource::{Base, Body, Place, Relationship, Resource, yes};
 use super::{AdminState, Caller};
-use logbus_client::{At, Topics, read_text};
+use logbus_client::{At, Topics};
 use logbus_model::TimestampMs;
 use logbus_ops::groups::reset::{self, Move, Note, ResetTo, Scope};
-use logbus_ops::groups::saved::{self, Restored, SavedOffsets};
+use logbus_ops::groups::saved::{self, Restored};
 use logbus_ops::groups::{share, way_back};
 use logbus_ops::{OpsError, times};
 
@@ -236,23 +236,12 @@ pub(super) async fn undo_reset(
 ) -> Answer<Json<Resource<OffsetsResetData>>> {
     let Path(path) = path?;
     let (cluster, _) = enter(&state, &base, &path.cluster_id, Topics::None).await?;
-    let saved = last_way_back(&path.consumer_group_id)?;
+    let group = &path.consumer_group_id;
+    let saved = way_back::last(&state.cluster, group)
+        .await?
+        .ok_or_else(|| Problem::not_found(format!("No reset of group {group} was made from this daemon's machine.")))?;
     let offsets = saved::diff(&state.cluster, &saved).await?.into_iter().map(OffsetChange::from).collect();
     carry_out(&state, &cluster, path, body.validate_only, offsets, saved::restore(&state.cluster, &saved)).await
-}
-
-fn last_way_back(group: &str) -> Answer<SavedOffsets> {
-    let missing = || Problem::not_found(format!("No reset of group {group} was made from this daemon's machine."));
-    let file = way_back::last(group).ok_or_else(missing)?;
-    let unreadable = |why: String| OpsError::Blocked {
-        message: format!("cannot read the way back in {}: {why}", file.display()),
-        details: Vec::new(),
-        hint: "the reset that wrote it answered with the offsets from before".to_owned(),
-    };
-    let text = read_text(&file).map_err(|e| unreadable(e.to_string()))?;
-    let saved = SavedOffsets::parse(&text).map_err(|e| unreadable(e.to_string()))?;
-    // Names of files have fewer letters than names of groups: another group may have the same.
-    if saved.group == group { Ok(saved) } else { Err(missing()) }
 }
 
 #[cfg(test)]

@@ -56,19 +56,21 @@ fn create_in(dir: &Path, what: &str, now: TimestampMs) -> Result<(PathBuf, File)
     }
 }
 
-/// The way back from the last change of that kind, here or where they are kept.
-pub fn newest(what: &str) -> Option<PathBuf> {
-    newest_in(&[dir(), PathBuf::from(".")], &beginning(what))
+/// The ways back from changes of that kind, here and where they are kept: the newest first.
+pub fn files(what: &str) -> Vec<PathBuf> {
+    files_in(&[dir(), PathBuf::from(".")], &beginning(what))
 }
 
-fn newest_in(dirs: &[impl AsRef<Path>], beginning: &str) -> Option<PathBuf> {
+fn files_in(dirs: &[impl AsRef<Path>], beginning: &str) -> Vec<PathBuf> {
     let entries = dirs.iter().filter_map(|dir| fs::read_dir(dir).ok()).flatten().flatten();
     let made = entries.filter_map(|entry| {
         let name = entry.file_name();
         let at: i64 = name.to_str()?.strip_prefix(beginning)?.strip_suffix(".json")?.parse().ok()?;
         Some((at, entry.path()))
     });
-    made.max().map(|(_, path)| path)
+    let mut made: Vec<_> = made.collect();
+    made.sort_unstable();
+    made.into_iter().rev().map(|(_, path)| path).collect()
 }
 
 #[cfg(test)]
@@ -76,14 +78,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_last_change_of_a_group_is_found_and_no_other_groups() {
+    fn the_changes_of_a_group_are_found_newest_first_and_no_other_groups() {
         let dir = tempfile::tempdir().unwrap();
         for name in ["reset-billing-5", "reset-billing-12", "reset-billing-new-99", "reset-audit-50"] {
             fs::write(dir.path().join(format!("logbus-undo-{name}.json")), "").unwrap();
         }
-        let found = |group: &str| newest_in(&[dir.path()], &beginning(&format!("reset-{group}")));
-        assert_eq!(found("billing"), Some(dir.path().join("logbus-undo-reset-billing-12.json")));
-        assert_eq!(found("nobody"), None);
+        let found = |group: &str| files_in(&[dir.path()], &beginning(&format!("reset-{group}")));
+        assert_eq!(found("billing"), [12, 5].map(|at| dir.path().join(format!("logbus-undo-reset-billing-{at}.json"))));
+        assert!(found("nobody").is_empty());
     }
 
     #[test]

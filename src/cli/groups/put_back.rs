@@ -76,21 +76,25 @@ impl UndoArgs {
         let is_file = self.what.exists()
             || self.what.components().count() > 1
             || self.what.extension().is_some_and(|kind| kind == "json");
-        let file = if is_file {
-            self.what
-        } else {
-            let group = self.what.to_string_lossy();
-            way_back::last(&group).ok_or_else(|| {
-                CliError::failed(format!("{group} is no file, and no reset of such a group was made from here"))
-                    .with_hint("`logbus groups reset-offsets … --execute` says which file it wrote; name that")
-            })?
-        };
-        let text = read_text(&file).map_err(|e| CliError::file("read", &file, &e))?;
-        let saved = SavedOffsets::parse(&text).map_err(|e| {
+        let saved = if is_file { self.in_file() } else { self.last_of_group() }?;
+        self.common.run(&saved)
+    }
+
+    fn in_file(&self) -> Result<SavedOffsets, CliError> {
+        let file = &self.what;
+        let text = read_text(file).map_err(|e| CliError::file("read", file, &e))?;
+        SavedOffsets::parse(&text).map_err(|e| {
             CliError::failed(format!("{}: {e}", file.display()))
                 .with_hint("`logbus groups reset-offsets … --execute` says which file it wrote")
-        })?;
-        self.common.run(&saved)
+        })
+    }
+
+    fn last_of_group(&self) -> Result<SavedOffsets, CliError> {
+        let group = &*self.what.to_string_lossy();
+        self.common.connect.run(|cluster| async move { way_back::last(&cluster, group).await })?.ok_or_else(|| {
+            CliError::failed(format!("{group} is no file, and no group of this cluster that was reset from here"))
+                .with_hint("`logbus groups reset-offsets … --execute` says which file it wrote; name that")
+        })
     }
 }
 

@@ -6,15 +6,37 @@ use std::path::{Path, PathBuf};
 
 use super::saved::{self, SavedOffsets};
 use crate::{OpsError, Result, undo};
-use logbus_client::{At, Cluster};
+use logbus_client::{At, Cluster, Topics, read_text};
 
 fn reset_of(group: &str) -> String {
     format!("reset-{group}")
 }
 
-/// The file of the last move of a group that was made from this machine.
-pub fn last(group: &str) -> Option<PathBuf> {
-    undo::newest(&reset_of(group))
+/// Where a group of this cluster stood before the last move that was made from this machine.
+///
+/// # Errors
+/// [`OpsError::Blocked`] when a file that may be the last cannot be read: an older one would lead too far back.
+pub async fn last(cluster: &Cluster, group: &str) -> Result<Option<SavedOffsets>> {
+    let here = cluster.metadata(Topics::None).await?.cluster_id;
+    for file in undo::files(&reset_of(group)) {
+        let saved = read(&file)?;
+        // Names of files have fewer letters than names of groups: another group may have the same.
+        if saved.group == group && saved.cluster_id == here {
+            return Ok(Some(saved));
+        }
+    }
+    Ok(None)
+}
+
+fn read(file: &Path) -> Result<SavedOffsets> {
+    let unreadable = |why: String| OpsError::Blocked {
+        message: format!("cannot read the way back in {}: {why}", file.display()),
+        details: Vec::new(),
+        hint: "the reset that wrote it showed the offsets from before; without the file, the reset before it is undone"
+            .to_owned(),
+    };
+    let text = read_text(file).map_err(|e| unreadable(e.to_string()))?;
+    SavedOffsets::parse(&text).map_err(|e| unreadable(e.to_string()))
 }
 
 /// Writes where a group stands, into `file` or a new one: a move without a way back is not made.

@@ -80,6 +80,19 @@ fn a_reset_and_its_undo_leave_every_offset_where_it_was() {
 }
 
 #[test]
+fn an_undo_by_name_passes_over_other_clusters_and_groups_whose_files_are_named_alike() {
+    let (broker, other) = (with_orders(1), with_orders(1));
+    for (cluster, group, offset) in
+        [(&broker, "eu:pay", 2), (&broker, "eu:pay", 5), (&other, "eu:pay", 7), (&broker, "eu_pay", 9)]
+    {
+        done(cluster, &format!("groups reset-offsets {group} --topic orders --to-offset {offset} --yes"));
+    }
+    done(&broker, "groups undo-reset eu:pay --yes");
+    assert_eq!(committed(&broker, "eu:pay")[0].2, "2");
+    assert_eq!(committed(&broker, "eu_pay")[0].2, "9");
+}
+
+#[test]
 fn the_last_reset_of_a_group_is_undone_by_its_name() {
     let broker = with_orders(1);
     done(&broker, "groups reset-offsets undone-by-name --topic orders --to-offset 2 --yes");
@@ -90,9 +103,9 @@ fn the_last_reset_of_a_group_is_undone_by_its_name() {
     assert_eq!(committed(&broker, "undone-by-name"), before);
     let unknown = run(&broker, "groups undo-reset never-moved");
     assert!(
-        unknown
-            .err
-            .starts_with("error: never-moved is no file, and no reset of such a group was made from here\nhint: "),
+        unknown.err.starts_with(
+            "error: never-moved is no file, and no group of this cluster that was reset from here\nhint: "
+        ),
         "{}",
         unknown.err
     );
