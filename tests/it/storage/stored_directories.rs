@@ -3,6 +3,9 @@
 //!
 //! Format 1 (019bd57): `orders`, 600 records in three partitions, half of them lz4, with settings of its own; a group `billing`
 //! that has read 400; `emptied`, whose three records retention has taken; a topic that was deleted.
+//!
+//! Format 2 (since 55d4bbd; made by the broker of 44bb07e): the same, and `payments` with an aborted transaction between two that
+//! were committed; `prices`, compacted; a user with a password and a quota.
 
 use std::process::Command;
 
@@ -23,8 +26,8 @@ fn tool(broker: &Broker, words: &str) -> Ran {
 }
 
 /// What must be there, whichever version looks.
-fn has_all_of_format_1(broker: &Broker) {
-    assert_eq!(tool(broker, "topics list -o name").out, "emptied\norders\n");
+fn has_all_of_format_1(broker: &Broker, later_topics: &str) {
+    assert_eq!(tool(broker, "topics list -o name").out, format!("emptied\norders\n{later_topics}"));
     let read = tool(broker, "consume orders --from-beginning --until end").out;
     let mut numbers: Vec<u32> = read.lines().map(|line| line.trim_start_matches("order ").parse().unwrap()).collect();
     numbers.sort_unstable();
@@ -38,7 +41,7 @@ fn has_all_of_format_1(broker: &Broker) {
 #[test]
 fn a_directory_of_format_1_opens_whole_and_goes_on() {
     let mut broker = opened("format-1.tar.gz");
-    has_all_of_format_1(&broker);
+    has_all_of_format_1(&broker, "");
     let end = |broker: &Broker| tool(broker, "offsets get emptied -o csv --columns offset --no-headers").out;
     assert_eq!(end(&broker), "3\n", "offsets go on where the records ended that are gone");
     let mut produce = logbus(["produce", "emptied", "-b", &broker.bootstrap()]);
@@ -46,6 +49,29 @@ fn a_directory_of_format_1_opens_whole_and_goes_on() {
     assert_eq!(sent.code, 0, "{}", sent.err);
     broker.kill();
     broker.start_again();
-    has_all_of_format_1(&broker);
+    has_all_of_format_1(&broker, "");
     assert_eq!(end(&broker), "4\n");
+}
+
+fn has_all_of_format_2(broker: &Broker) {
+    has_all_of_format_1(broker, "payments\nprices\n");
+    for (words, expected) in [
+        ("consume payments --from-beginning --until end", "first\naborted\nlast\n"),
+        ("consume payments --from-beginning --until end --read-committed", "first\nlast\n"),
+        ("consume prices --from-beginning --until end -f {offset}:{key}={value}", "1:b=2\n2:a=3\n3:c=4\n"),
+        ("transactions list -o csv --no-headers", "till,CompleteCommit,1000,1\n"),
+        ("users list -o csv --no-headers", "alice,SCRAM-SHA-512,4096\n"),
+        ("quotas list -o csv --no-headers", "alice,,,producer_byte_rate,1048576\n"),
+    ] {
+        assert_eq!(tool(broker, words).out, expected, "{words}");
+    }
+}
+
+#[test]
+fn a_directory_of_format_2_opens_whole_also_after_a_kill() {
+    let mut broker = opened("format-2.tar.gz");
+    has_all_of_format_2(&broker);
+    broker.kill();
+    broker.start_again();
+    has_all_of_format_2(&broker);
 }
