@@ -212,6 +212,18 @@ impl Reader {
     /// `Truncated`, or `Varint` when it does not end in time.
     #[inline]
     pub fn uvarint(&mut self) -> Result<u32, DecodeError> {
+        match self.frame.get(self.at) {
+            Some(&byte) if byte < 0x80 => {
+                self.at += 1;
+                Ok(u32::from(byte))
+            }
+            _ => self.long_uvarint(),
+        }
+    }
+
+    /// Not inlined: nearly all take one byte, and every message reads dozens.
+    #[inline(never)]
+    fn long_uvarint(&mut self) -> Result<u32, DecodeError> {
         let start = self.at;
         let mut value = 0u32;
         for shift in (0..35).step_by(7) {
@@ -268,7 +280,15 @@ impl Reader {
     /// `Truncated` or `Length`.
     #[inline]
     pub fn skip_tags(&mut self) -> Result<(), DecodeError> {
-        for _ in 0..self.uvarint()? {
+        match self.uvarint()? {
+            0 => Ok(()),
+            count => self.skip_tagged_fields(count),
+        }
+    }
+
+    #[cold]
+    fn skip_tagged_fields(&mut self, count: u32) -> Result<(), DecodeError> {
+        for _ in 0..count {
             self.uvarint()?;
             let len = self.uvarint()? as usize;
             self.bytes(len)?;

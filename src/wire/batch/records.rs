@@ -172,27 +172,31 @@ impl<'a> RecordsIter<'a> {
 /// The largest timestamp of a batch's records, which are not compressed; `None` where they cannot be walked. Looks at the
 /// length and the time of each, and at nothing else.
 pub fn max_timestamp(header: &BatchHeader, mut body: &[u8]) -> Option<TimestampMs> {
-    let (mut latest, mut left) = (None, header.record_count);
+    let (mut latest, mut left) = (None, usize::try_from(header.record_count).ok()?);
     while left > 0 {
         let short = short_record(body);
-        let (delta, mut rest) = short.or_else(|| any_record(body))?;
-        (latest, left) = (latest.max(Some(delta)), left - 1);
-        if let (Some(_), Some(head)) = (short, body.first_chunk::<4>()) {
-            // Records that begin alike have the same length and time: the processor runs ahead, and waits for no length.
-            let size = body.len() - rest.len();
-            let mask = if head[0] < 0x80 { 0x00ff_ffff } else { u32::MAX };
-            while left > 0
-                && let Some((record, behind)) = rest.split_at_checked(size)
-                && record
-                    .first_chunk()
-                    .is_some_and(|its| (u32::from_le_bytes(*its) ^ u32::from_le_bytes(*head)) & mask == 0)
-            {
-                (rest, left) = (behind, left - 1);
-            }
-        }
-        body = rest;
+        let (delta, rest) = short.or_else(|| any_record(body))?;
+        let size = body.len() - rest.len();
+        let alike = short.and(body.first_chunk()).map_or(0, |&head| begin_alike(head, size, rest));
+        (latest, left) = (latest.max(Some(delta)), left.saturating_sub(1 + alike));
+        body = rest.get(alike * size..)?;
     }
     latest.map(|delta| header.base_timestamp + delta)
+}
+
+/// How many records in a row begin as a short one does, and so have its size and time: the processor runs ahead through them, and
+/// waits for no length.
+#[inline]
+fn begin_alike(head: [u8; 4], size: usize, body: &[u8]) -> usize {
+    let mask = if head[0] < 0x80 { 0x00ff_ffff } else { u32::MAX };
+    let is_alike = |record: &[u8]| {
+        record.first_chunk().is_some_and(|its| (u32::from_le_bytes(*its) ^ u32::from_le_bytes(head)) & mask == 0)
+    };
+    // Chunks cost a division, which records of all sizes must not pay.
+    if size < head.len() || !is_alike(body) {
+        return 0;
+    }
+    body.chunks_exact(size).take_while(|record| is_alike(record)).count()
 }
 
 /// Time of the first record, and what is behind it.

@@ -158,7 +158,9 @@ impl Partition {
         self.stir(inner);
         self.tell_appended_under(inner, TELL_EVERY).map_err(|fault| self.refusal(inner, AppendError::Log(fault)))?;
         inner.waiters.log_grew();
-        inner.after_move(bytes, TimestampMs::steady());
+        // Only followers are judged by the time: without any, the clock is not read.
+        let now = if inner.state.followers().is_empty() { TimestampMs::NONE } else { TimestampMs::steady() };
+        inner.after_move(bytes, now);
         Ok(())
     }
 
