@@ -5,7 +5,6 @@
 
 use std::io::{Read as _, Write as _};
 use std::net::{Shutdown, TcpStream};
-use std::time::Duration;
 
 use bytes::Bytes;
 use logbus::wire::api::ApiKey;
@@ -14,7 +13,7 @@ use logbus::wire::codec::{DecodeError, Reader};
 use logbus::wire::header::RequestHeader;
 use logbus::wire::schema::{Message, Request};
 
-use crate::support::harness::{Broker, has_live_broker};
+use crate::support::harness::{Broker, PATIENCE, has_live_broker};
 use crate::support::mutation::{Dice, NASTY, fuzz_rounds, mutate};
 
 /// One API: its versions, an encoded default request, and its decoder.
@@ -109,7 +108,7 @@ fn decoders_refuse_mutated_requests_and_batches_without_panic() {
 /// Sends bytes, says that no more come, and takes what comes back until the broker closes.
 fn poke(address: &str, bytes: &[u8]) -> usize {
     let mut stream = TcpStream::connect(address).unwrap();
-    stream.set_read_timeout(Some(Duration::from_secs(10))).unwrap();
+    stream.set_read_timeout(Some(PATIENCE)).unwrap();
     // The broker may close before it has everything: that is one right answer.
     let _ = stream.write_all(bytes);
     let _ = stream.shutdown(Shutdown::Write);

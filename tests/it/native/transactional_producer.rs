@@ -2,7 +2,6 @@
 //! killed, hanging because their coordinator never heard of them; found and ended.
 
 use std::process::Stdio;
-use std::time::Duration;
 
 use logbus::client::{ClientConfig, Cluster, Target};
 use logbus::model::{ProducerEpoch, ProducerId, Sequence, TimestampMs};
@@ -12,7 +11,7 @@ use logbus::wire::messages::produce::{PartitionProduceData, ProduceRequest, Topi
 use serde_json::Value;
 
 use crate::support::apache_kafka::ApacheKafka;
-use crate::support::harness::{logbus, ran, wait_until};
+use crate::support::harness::{PATIENCE, logbus, ran, wait_until};
 
 fn run(kafka: &ApacheKafka, words: &str) -> String {
     let words = words.replace("@B", &kafka.bootstrap());
@@ -65,7 +64,7 @@ fn leave_hanging(kafka: &ApacheKafka) {
             topic_data: vec![topic],
         };
         let connection = cluster.connection(Target::Any).await.unwrap();
-        let answer = connection.send_in(&request, 11, Duration::from_secs(10)).await.unwrap();
+        let answer = connection.send_in(&request, 11, PATIENCE).await.unwrap();
         assert_eq!(answer.responses[0].partition_responses[0].error_code, 0);
     });
 }

@@ -2,11 +2,10 @@
 
 use std::io::{Read, Write};
 use std::net::TcpStream;
-use std::time::Duration;
 
 use serde_json::Value;
 
-use crate::support::harness::Broker;
+use crate::support::harness::{Broker, PATIENCE};
 
 /// An HTTP answer: status and body.
 pub struct Answer {
@@ -40,7 +39,7 @@ pub fn ask(authority: &str, method: &str, path: &str, body: &str, who: &str) -> 
 /// The same, with the status line and headers of the answer.
 pub fn exchange(authority: &str, method: &str, path: &str, body: &str, who: &str) -> std::io::Result<(String, Answer)> {
     let mut stream = TcpStream::connect(authority)?;
-    stream.set_read_timeout(Some(Duration::from_secs(30)))?;
+    stream.set_read_timeout(Some(PATIENCE))?;
     let head = format!("{method} {path} HTTP/1.1\r\n{who}Connection: close\r\n");
     let about_body = format!("Content-Type: application/json\r\nContent-Length: {}\r\n\r\n", body.len());
     stream.write_all(format!("{head}{about_body}{body}").as_bytes())?;

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use crate::support::harness::PATIENCE;
 use bytes::Bytes;
 use logbus::client::{
     ClientConfig, Cluster, Connection, Consumer, ConsumerConfig, Producer, ProducerConfig, ProducerRecord, StartAt,
@@ -50,12 +51,12 @@ impl Talk {
 
     /// Sends a request in one version.
     pub fn ask_in<R: Request>(&self, request: &R, version: i16) -> R::Response {
-        self.runtime.block_on(self.connection.send_in(request, version, Duration::from_secs(30))).unwrap()
+        self.runtime.block_on(self.connection.send_in(request, version, PATIENCE)).unwrap()
     }
 
     /// Sends two requests, the second without waiting for the answer to the first.
     pub fn ask_both_in<R: Request>(&self, requests: [&R; 2], version: i16) -> [R::Response; 2] {
-        let send = |request| self.connection.send_in(request, version, Duration::from_secs(30));
+        let send = |request| self.connection.send_in(request, version, PATIENCE);
         let (first, second) = self.runtime.block_on(async { tokio::join!(send(requests[0]), send(requests[1])) });
         [first.unwrap(), second.unwrap()]
     }

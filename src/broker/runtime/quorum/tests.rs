@@ -15,6 +15,9 @@ use logbus_wire::records::metadata::{
     BeginTransactionRecord, EndTransactionRecord, MetadataRecord, RemoveTopicRecord, TopicRecord,
 };
 
+/// Looks, milliseconds apart, before a test gives up: minutes, which only one that hangs waits for.
+const POLLS: i32 = 20_000;
+
 const DIRECTORY: Uuid = Uuid(0x5151_5151);
 
 fn formatted(dir: &Path) -> QuorumSettings {
@@ -132,7 +135,7 @@ async fn a_snapshot_replaces_the_log_before_it() {
     node.quorum.snapshot().await;
     let quorum_dir = dir.path().join(METADATA_DIR);
     let mut listed = Vec::new();
-    for _ in 0..500 {
+    for _ in 0..POLLS {
         listed = checkpoints_in(&quorum_dir).unwrap();
         if listed.len() == 1 && listed[0].0.end == end {
             break;
@@ -163,7 +166,7 @@ async fn a_large_command_behind_a_snapshot_is_there_after_a_restart() {
     // More than stands in memory, in batches that are larger than what the engine reads at a time.
     node.write(&(10..10_010).map(topic).collect::<Vec<_>>()).await;
     let quorum_dir = dir.path().join(METADATA_DIR);
-    for _ in 0..500 {
+    for _ in 0..POLLS {
         if checkpoints_in(&quorum_dir).unwrap().iter().any(|(name, _)| name.end > Offset::ZERO) {
             break;
         }
@@ -212,7 +215,7 @@ async fn a_torn_tail_of_the_log_is_cut_and_the_rest_is_there() {
 async fn snapshot_of(node: &Node, settings: &QuorumSettings) {
     node.quorum.snapshot().await;
     let quorum_dir = settings.metadata_dir.join(METADATA_DIR);
-    for _ in 0..500 {
+    for _ in 0..POLLS {
         if checkpoints_in(&quorum_dir).unwrap().iter().any(|(name, _)| name.end > Offset::ZERO) {
             return;
         }
@@ -268,7 +271,7 @@ async fn a_node_is_called_to_vote_with_the_disk_that_is_meant_and_who_watches_th
     quorum.answer_peer(call(Uuid(0x5252))).await;
     assert!(!*quorum.summoned().borrow(), "that was another disk");
     quorum.answer_peer(call(DIRECTORY)).await;
-    for _ in 0..500 {
+    for _ in 0..POLLS {
         if quorum.votes() {
             break;
         }

@@ -2,8 +2,8 @@
 
 use std::io::{Read as _, Write as _};
 use std::net::{Ipv4Addr, SocketAddr, TcpStream};
-use std::time::Duration;
 
+use crate::support::harness::PATIENCE;
 use logbus::wire::codec::{Reader, Writer};
 use logbus::wire::header::{RequestHeader, read_response_header};
 use logbus::wire::schema::{Message as _, Request};
@@ -50,7 +50,7 @@ impl Line {
             socket.connect(SocketAddr::from((Ipv4Addr::LOCALHOST, self.port))).await.unwrap().into_std().unwrap()
         });
         connected.set_nonblocking(false).unwrap();
-        connected.set_read_timeout(Some(Duration::from_secs(60))).unwrap();
+        connected.set_read_timeout(Some(PATIENCE)).unwrap();
         connected
     }
 }

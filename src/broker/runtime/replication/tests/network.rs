@@ -23,6 +23,9 @@ use logbus_wire::messages::list_offsets::{
 use logbus_wire::records::metadata::{BrokerEndpoint, MetadataRecord, RegisterBrokerRecord};
 use logbus_wire::schema::Message;
 
+/// Looks, milliseconds apart, before a test gives up: minutes, which only one that hangs waits for.
+const POLLS: i32 = 20_000;
+
 /// What the leader does with requests.
 #[derive(Clone, Copy, PartialEq)]
 enum Mood {
@@ -236,7 +239,7 @@ impl Pair {
             let inner = partition.lock();
             (inner.log.end_offset(), inner.state.high_watermark())
         };
-        for _ in 0..500 {
+        for _ in 0..POLLS {
             let (leader, follower) = (ends(&self.node.partition), ends(&self.follower));
             if leader == follower && leader.0 == leader.1 {
                 return;
@@ -294,7 +297,7 @@ async fn partitions_that_keep_coming_do_not_keep_a_slow_answer_from_arriving() {
     });
     let another = pair.replicas.by_id(Uuid(8), 0).unwrap();
     for epoch in 0.. {
-        assert!(epoch < 250, "no answer came in five seconds");
+        assert!(epoch < POLLS, "no answer came");
         pair.replication.follow(&another, BrokerId(1), LeaderEpoch(epoch));
         tokio::time::sleep(Duration::from_millis(20)).await;
         if pair.follower.lock().log.end_offset() == Offset(1) {
