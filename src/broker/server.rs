@@ -3,11 +3,12 @@
 mod authorizer;
 mod certificates;
 mod registration;
+mod settings;
 mod sockets;
 
 use std::io;
 use std::net::SocketAddr;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::sync::Arc;
 use std::thread::JoinHandle as ThreadHandle;
 use std::time::Duration;
@@ -21,16 +22,20 @@ use tracing::info;
 use self::authorizer::refuse_unserved;
 use self::certificates::Certificates;
 pub use self::registration::host_name;
-use self::registration::{advertised, broker_registration, controller_registration};
-use self::sockets::{Address, Bound, addresses_of, bind};
-use super::net::{ConnectionLimits, KernelTls, Listener, ListenerLimits, NetContext};
+use self::registration::{advertised, broker_registration};
+use self::settings::{
+    connection_limits, controller_settings, file_limit, follow_connection_limits, named_by_files, own_vote,
+    page_cache_bound, quorum_settings,
+};
+use self::sockets::{Bound, addresses_of, bind};
+use super::net::{KernelTls, Listener, NetContext};
 use super::runtime::access::Access;
 use super::runtime::audit::Audit;
 use super::runtime::broker::{Broker, RACK_AWARE_SELECTOR, Settings};
 use super::runtime::cleaner::{self, Cleaner};
 use super::runtime::config_rules::{TableRules, with_dynamic};
-use super::runtime::controller::{Controller, ControllerSettings};
-use super::runtime::controller_link::{ControllerLink, OwnVote};
+use super::runtime::controller::Controller;
+use super::runtime::controller_link::ControllerLink;
 use super::runtime::coordinator::PartitionLog;
 use super::runtime::directory_reports::{self, DirectoryReports};
 use super::runtime::groups::{CoordinatorSettings, GroupCoordinator};
@@ -41,23 +46,19 @@ use super::runtime::logins::Logins;
 use super::runtime::metadata::MetadataCache;
 use super::runtime::metrics::Metrics;
 use super::runtime::moves::mover::Mover;
-use super::runtime::page_cache::{self, PageCacheBound};
 use super::runtime::peers::Peers;
 use super::runtime::producer_ids::ProducerIdStock;
-use super::runtime::quorum::{self, Quorum, QuorumError, QuorumSettings, Voter};
-use super::runtime::quotas::{self, Quotas};
+use super::runtime::quorum::{self, Quorum, QuorumError};
+use super::runtime::quotas::Quotas;
 use super::runtime::replicas::Replicas;
 use super::runtime::replication::{Replication, ReplicationSettings, isr};
 use super::runtime::response_cache::ResponseCache;
 use super::runtime::transactions::{TransactionCoordinator, end_decided};
 use logbus_config::{BrokerConfig, Role};
 use logbus_log::keep_open_at_most;
-use logbus_log::storage::VoterEndpoint;
-use logbus_model::{BrokerId, OFFSETS_TOPIC, TRANSACTIONS_TOPIC, TimestampMs, Uuid, address};
-use logbus_state::controller::Defaults;
+use logbus_model::{OFFSETS_TOPIC, TRANSACTIONS_TOPIC, TimestampMs, Uuid, address};
 use logbus_state::fetch_session::{FetchSessions, look_at_all_ms};
-use logbus_state::metadata::{ConfigKind, MetadataChanges, MetadataImage, MetadataUpdate};
-use logbus_wire::records::metadata::{ControllerEndpoint, RegisterControllerRecord};
+use logbus_state::metadata::{MetadataChanges, MetadataImage, MetadataUpdate};
 
 /// How long a stop may take before the broker goes without its leaderships moved.
 const CONTROLLED_SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(10);
@@ -386,142 +387,7 @@ fn start_movers(broker: &Arc<Broker>) -> io::Result<Vec<ThreadHandle<()>>> {
     (0..threads).map(start).collect()
 }
 
-/// The voters of `controller.quorum.voters`, each `id@host:port`; the table has checked the form.
-fn static_voters(config: &BrokerConfig) -> Vec<Voter> {
-    let listener = config.listeners().iter().find(|l| config.is_controller_listener(&l.name));
-    let name = listener.map_or("CONTROLLER", |l| &l.name);
-    let voter = |text: &String| {
-        let (id, address) = text.split_once('@')?;
-        let (host, port) = address.rsplit_once(':')?;
-        let endpoint = VoterEndpoint { listener: name.to_owned(), host: host.to_owned(), port: port.parse().ok()? };
-        Some(Voter { id: BrokerId(id.trim().parse().ok()?), directory_id: Uuid::ZERO, endpoints: vec![endpoint] })
-    };
-    config.controller_quorum_voters().iter().filter_map(voter).collect()
-}
-
 /// Half of the files that the process may have open are for logs that rest between two requests, the others for clients.
 fn leave_files_to_connections() {
     keep_open_at_most(file_limit() / 2);
-}
-
-/// How many files the process may have open.
-fn file_limit() -> usize {
-    let limit = rustix::process::getrlimit(rustix::process::Resource::Nofile).current.unwrap_or(u64::MAX);
-    usize::try_from(limit).unwrap_or(usize::MAX)
-}
-
-fn page_cache_bound(config: &BrokerConfig) -> Option<Arc<PageCacheBound>> {
-    let takes_back = page_cache::host_takes_back_free_memory(Path::new("/sys/bus/virtio/devices"));
-    let bytes = page_cache::bound(config.log_cache_bytes(), takes_back, page_cache::machine_memory())?;
-    if config.log_cache_bytes() < 0 {
-        info!(bytes, "the host takes back free memory: log.cache.bytes is bounded; 0 would leave it to the kernel");
-    }
-    Some(Arc::new(PageCacheBound::new(bytes)))
-}
-
-fn controller_settings(
-    config: &BrokerConfig,
-    cluster_id: &str,
-    metadata_dir: PathBuf,
-    bound: &[Address],
-) -> ControllerSettings {
-    ControllerSettings {
-        cluster_id: cluster_id.to_owned(),
-        metadata_dir,
-        registration: controller_registration(config, bound),
-        defaults: Defaults {
-            num_partitions: config.num_partitions(),
-            replication_factor: i16::try_from(config.default_replication_factor()).unwrap_or(1),
-        },
-        session_timeout_ms: i64::from(config.broker_session_timeout_ms()),
-    }
-}
-
-/// This node as a voter of the metadata quorum: where its registration says that its controller is.
-fn own_vote(config: &BrokerConfig, settings: &QuorumSettings, own: &RegisterControllerRecord) -> OwnVote {
-    let endpoint =
-        |e: &ControllerEndpoint| VoterEndpoint { listener: e.name.clone(), host: e.host.clone(), port: e.port };
-    OwnVote {
-        voter: Voter {
-            id: settings.node_id,
-            directory_id: settings.directory_id,
-            endpoints: own.end_points.iter().map(endpoint).collect(),
-        },
-        is_stated: config.advertised_controller_listeners().iter().all(|l| !l.is_on_every_address() && l.port != 0),
-        joins: config.controller_quorum_auto_join_enable(),
-        bootstrap: config.controller_quorum_bootstrap_servers().to_vec(),
-        cluster_id: settings.cluster_id.clone(),
-    }
-}
-
-fn quorum_settings(config: &BrokerConfig, cluster_id: &str, directory_id: Uuid) -> QuorumSettings {
-    let unsigned = |n: i64| u64::try_from(n).unwrap_or(0);
-    QuorumSettings {
-        cluster_id: cluster_id.to_owned(),
-        node_id: config.node_id(),
-        directory_id,
-        metadata_dir: config.metadata_log_dir(),
-        static_voters: static_voters(config),
-        segment_bytes: unsigned(i64::from(config.metadata_log_segment_bytes())),
-        snapshot_after_bytes: unsigned(config.metadata_log_max_record_bytes_between_snapshots()),
-        snapshot_after_ms: unsigned(config.metadata_log_max_snapshot_interval_ms()),
-        election_timeout_ms: unsigned(i64::from(config.controller_quorum_election_timeout_ms())),
-        fetch_timeout_ms: unsigned(i64::from(config.controller_quorum_fetch_timeout_ms())),
-    }
-}
-
-/// This node as the log may name it, if files name it among the voters.
-fn named_by_files(settings: &QuorumSettings) -> Option<Voter> {
-    let own = settings.static_voters.iter().find(|voter| voter.id == settings.node_id)?;
-    Some(Voter { directory_id: settings.directory_id, ..own.clone() })
-}
-
-fn connection_limits(config: &BrokerConfig) -> ConnectionLimits {
-    let count = |n: i32| usize::try_from(n).unwrap_or(usize::MAX);
-    let rate = |n: i32| u32::try_from(n).ok().filter(|n| *n < i32::MAX as u32);
-    // What connections leave of the files is for logs: one that cannot be opened is a fault of its disk.
-    let most_connections = file_limit() / 8 * 7;
-    let of_brokers = config.listeners().iter().filter(|l| !config.is_controller_listener(&l.name)).count();
-    let between = config.inter_broker_listener_name();
-    let listener = |l: &logbus_config::Listener| {
-        let number =
-            |name| config.of_listener(&l.name, name).and_then(|text| text.trim().parse().ok()).unwrap_or(i32::MAX);
-        ListenerLimits {
-            name: l.name.clone(),
-            max_connections: count(number("max.connections")).min(most_connections),
-            max_creation_rate: rate(number("max.connection.creation.rate")),
-            is_for_nodes: config.is_controller_listener(&l.name)
-                || (of_brokers > 1 && l.name.eq_ignore_ascii_case(&between)),
-        }
-    };
-    // -1 leaves the memory of requests unbounded in Kafka; here it is 256 MiB: no load may grow the process without end.
-    let memory = u64::try_from(config.queued_max_request_bytes()).unwrap_or(256 << 20);
-    ConnectionLimits {
-        max_frame_bytes: config.socket_request_max_bytes(),
-        max_connections: count(config.max_connections()).min(most_connections),
-        max_connections_per_ip: count(config.max_connections_per_ip()),
-        max_creation_rate: rate(config.max_connection_creation_rate()),
-        listeners: config.listeners().iter().map(listener).collect(),
-        span: quotas::span(config),
-        max_idle: Duration::from_millis(u64::try_from(config.connections_max_idle_ms()).unwrap_or(u64::MAX >> 20)),
-        request_memory: usize::try_from(memory).unwrap_or(usize::MAX),
-    }
-}
-
-/// Puts in force what is set of connections while the broker runs.
-async fn follow_connection_limits(broker: Arc<Broker>, context: Arc<NetContext>) {
-    let (image, mut updates) = broker.metadata.subscribe();
-    let mut at = image.offset();
-    drop(image);
-    loop {
-        broker.metadata.wait_served(at).await;
-        let limits = connection_limits(&broker.in_force.load());
-        context.set_connections(&limits);
-        at = loop {
-            let Some(update) = updates.recv().await else { return };
-            if update.changes.configs.iter().any(|resource| resource.kind == ConfigKind::Broker) {
-                break update.new.offset();
-            }
-        };
-    }
 }

@@ -14,9 +14,6 @@ use super::lines;
 use logbus_offline::metadata_tree::{Reply, Shell};
 
 /// Prompts for lines and answers each, up to `exit` or the end of the input.
-///
-/// # Errors
-/// Those of the streams.
 pub fn converse(shell: &mut Shell, prompt: &str, out: &mut dyn Write) -> Result<()> {
     if io::stdin().is_terminal() && io::stdout().is_terminal() {
         return at_terminal(shell, prompt, out);

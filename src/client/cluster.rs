@@ -1,12 +1,13 @@
 //! A handle on a cluster: one connection a broker, requests to the broker they belong to, one retry policy.
 
+mod connections;
+
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use parking_lot::Mutex;
-use tokio::task::JoinSet;
 
 use super::metadata::{Broker, Metadata, Topic, Topics};
 use super::routing::{Routed, is_leadership};
@@ -215,30 +216,6 @@ impl Cluster {
         self.forget(Target::Group(group));
     }
 
-    /// The connection to where requests for `target` go.
-    ///
-    /// # Errors
-    /// [`ClientError`] when it cannot be found or reached.
-    pub fn connection<'a>(&'a self, target: Target<'a>) -> Work<'a, Result<Connection>> {
-        Box::pin(self.reach(target))
-    }
-
-    async fn reach(&self, target: Target<'_>) -> Result<Connection> {
-        match target {
-            Target::Any => self.any().await,
-            Target::Controller => self.controller().await,
-            Target::Broker(id) => self.broker(id).await,
-            Target::Group(group) => {
-                let id = self.find_coordinator(GROUP, group).await?;
-                self.broker(id).await
-            }
-            Target::Transaction(transactional_id) => {
-                let id = self.find_coordinator(TRANSACTION, transactional_id).await?;
-                self.broker(id).await
-            }
-        }
-    }
-
     /// Asks who leads the quorum, on a connection for that alone: while nobody does the answer is held back, and with it all
     /// that come after it.
     ///
@@ -257,17 +234,6 @@ impl Cluster {
         self.aside(target).await.map(drop)
     }
 
-    async fn aside(&self, target: Target<'_>) -> Result<Connection> {
-        let address = self.connection(target).await?.address().to_owned();
-        let known = self.inner.asides.lock().get(&address).filter(|c| !c.is_closed() && !c.is_held_up()).cloned();
-        if let Some(connection) = known {
-            return Ok(connection);
-        }
-        let connection = Connection::open(&address, &self.inner.config).await?;
-        self.inner.asides.lock().insert(address, connection.clone());
-        Ok(connection)
-    }
-
     /// Notes that nobody can elect leaders or coordinators now, so that there is little to wait for.
     pub fn expect_no_elections(&self) {
         self.inner.is_stuck.store(true, Ordering::Relaxed);
@@ -276,130 +242,6 @@ impl Cluster {
     /// Asks this broker from now on where any will do.
     pub fn begin_with(&self, broker: &Broker) {
         self.inner.view.lock().entry = Some(broker.address());
-    }
-
-    /// Administrative requests go to the broker that Metadata names as controller; in a KRaft cluster every broker
-    /// forwards them, so the first connection serves until somebody says NOT_CONTROLLER.
-    async fn controller(&self) -> Result<Connection> {
-        let entry = self.any().await?;
-        let controller = {
-            let view = self.inner.view.lock();
-            if view.controller < 0 && view.brokers.is_empty() {
-                return Ok(entry);
-            }
-            view.controller
-        };
-        let controller = if controller < 0 { self.look(&entry, Topics::None).await?.controller } else { controller };
-        if controller < 0 {
-            return Ok(entry);
-        }
-        match self.broker(controller).await {
-            // In a KRaft cluster it is any broker, chosen by chance, and may have gone or hang since.
-            Err(e) if e.is_unreachable() && self.inner.config.patience.is_some() => Ok(entry),
-            answer => answer,
-        }
-    }
-
-    async fn any(&self) -> Result<Connection> {
-        let entry = self.inner.view.lock().entry.clone();
-        if let Some(address) = entry
-            && let Ok(connection) = self.open(&address).await
-        {
-            return Ok(connection);
-        }
-        let known: Vec<String> = self.inner.view.lock().brokers.values().map(Broker::address).collect();
-        let mut addresses = self.inner.config.bootstrap.clone();
-        addresses.extend(known.into_iter().filter(|known| !self.inner.config.bootstrap.contains(known)));
-        let (address, connection) = match self.inner.config.patience {
-            Some(patience) if addresses.len() > 1 => self.first_of(addresses, patience).await?,
-            _ => self.one_of(addresses).await?,
-        };
-        self.inner.view.lock().entry = Some(address);
-        Ok(connection)
-    }
-
-    /// The first of the list that is there, asked one after the other.
-    async fn one_of(&self, addresses: Vec<String>) -> Result<(String, Connection)> {
-        let mut failures = Failures::default();
-        // Whoever has nobody beside it is waited for longer.
-        let patience = self.inner.config.patience.map(|patience| patience * ALONE);
-        for address in addresses {
-            match self.open_within(&address, patience).await {
-                Ok(connection) => return Ok((address, connection)),
-                Err(e) => failures.add(e)?,
-            }
-        }
-        Err(failures.into())
-    }
-
-    /// The first that answers: each has a head start before the next one is asked too.
-    async fn first_of(&self, addresses: Vec<String>, patience: Duration) -> Result<(String, Connection)> {
-        let mut failures = Failures::default();
-        let mut waiting = addresses.into_iter();
-        let mut asked = JoinSet::new();
-        loop {
-            if let Some(address) = waiting.next() {
-                let cluster = self.clone();
-                asked.spawn(async move {
-                    let opened = cluster.open(&address).await;
-                    (address, opened)
-                });
-            }
-            let head_start = if waiting.len() > 0 { patience / ALONE } else { self.inner.config.api_timeout };
-            let done = match tokio::time::timeout(head_start, asked.join_next()).await {
-                Err(_) if waiting.len() > 0 => continue,
-                Ok(Some(Ok(done))) => done,
-                _ => return Err(failures.into()),
-            };
-            match done {
-                (address, Ok(connection)) => {
-                    // The others find out meanwhile whether theirs is silent: that is asked for soon.
-                    asked.detach_all();
-                    return Ok((address, connection));
-                }
-                (_, Err(e)) => failures.add(e)?,
-            }
-        }
-    }
-
-    async fn broker(&self, id: i32) -> Result<Connection> {
-        let known = |view: &View| view.brokers.get(&id).map(Broker::address);
-        let mut address = known(&self.inner.view.lock());
-        if address.is_none() {
-            self.look(&self.any().await?, Topics::None).await?;
-            address = known(&self.inner.view.lock());
-        }
-        let address = address.ok_or_else(|| {
-            let message = Some(format!("broker {id} is not registered, or fenced"));
-            ClientError::refused(format!("cannot ask broker {id}"), ErrorCode::BrokerNotAvailable, message)
-        })?;
-        self.open(&address).await
-    }
-
-    async fn open(&self, address: &str) -> Result<Connection> {
-        self.open_within(address, self.inner.config.patience).await
-    }
-
-    async fn open_within(&self, address: &str, patience: Option<Duration>) -> Result<Connection> {
-        let slot = Arc::clone(self.inner.slots.lock().entry(address.to_owned()).or_default());
-        let mut slot = slot.lock().await;
-        if let Some(connection) = slot.as_ref().filter(|c| !c.is_closed() && (patience.is_none() || !c.is_held_up())) {
-            return Ok(connection.clone());
-        }
-        let Some(patience) = patience else {
-            return Ok(slot.insert(Connection::open(address, &self.inner.config).await?).clone());
-        };
-        if let Some(since) = slot.take().and_then(|connection| connection.silent_since()) {
-            self.inner.silent.remember(address, since);
-        }
-        if let Some(silent) = self.inner.silent.reason(address) {
-            return Err(silent);
-        }
-        let begun = Instant::now();
-        let config = ClientConfig { patience: Some(patience), ..self.inner.config.clone() };
-        let opened = Connection::open(address, &config).await;
-        self.inner.silent.note(address, begun, patience.min(config.connect_timeout), &opened);
-        Ok(slot.insert(opened?).clone())
     }
 
     /// The id of the broker that coordinates a group; waits for one, as the first question about any group makes the
@@ -593,32 +435,6 @@ impl Cluster {
     /// Sends to a broker by id with a limit on the wait; for requests that the broker holds.
     pub async fn send_to<R: Request>(&self, broker: i32, request: &R, timeout: Duration) -> Result<R::Response> {
         self.broker(broker).await?.send_within(request, timeout).await
-    }
-}
-
-/// Why none of several addresses is there.
-#[derive(Default)]
-struct Failures {
-    tried: Vec<(String, String)>,
-    silent: Option<ClientError>,
-}
-
-impl Failures {
-    /// Takes one more; what another address would not change is an error at once.
-    fn add(&mut self, error: ClientError) -> Result<()> {
-        match error {
-            ClientError::Unreachable { tried } => self.tried.extend(tried),
-            // It takes connections and says nothing, or hangs up: another one may be well.
-            e if e.is_unreachable() => self.silent = Some(e),
-            e => return Err(e),
-        }
-        Ok(())
-    }
-}
-
-impl From<Failures> for ClientError {
-    fn from(failures: Failures) -> ClientError {
-        failures.silent.unwrap_or(ClientError::Unreachable { tried: failures.tried })
     }
 }
 

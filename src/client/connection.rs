@@ -1,19 +1,25 @@
 //! One connection to one broker: version negotiation, many requests in flight, answers in order.
 
-use std::collections::{BTreeMap, VecDeque};
+mod frames;
+mod versions;
+
+use std::collections::VecDeque;
 use std::future::Future;
 use std::ops::RangeInclusive;
 use std::sync::atomic::{AtomicI32, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 
-use bytes::{Bytes, BytesMut};
+use bytes::Bytes;
 use parking_lot::Mutex;
-use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt, DuplexStream};
+use tokio::io::DuplexStream;
 use tokio::net::TcpStream;
 use tokio::sync::{mpsc, oneshot};
 
-use super::security::{Carrier, TlsFailure, is_tls_record, speaks_plain};
+use self::frames::{IsTls, run};
+pub use self::versions::BrokerVersions;
+use self::versions::newest_by_name;
+use super::security::{Carrier, TlsFailure, speaks_plain};
 use super::{ClientConfig, ClientError, Guard, Result, Work};
 use logbus_model::ErrorCode;
 use logbus_wire::api::ApiKey;
@@ -21,39 +27,6 @@ use logbus_wire::codec::Reader;
 use logbus_wire::header::{RequestHeader, read_response_header};
 use logbus_wire::messages::api_versions::{ApiVersionsRequest, ApiVersionsResponse};
 use logbus_wire::schema::{Message, Request};
-
-/// The versions a broker said it speaks.
-#[derive(Clone, Debug, Default)]
-pub struct BrokerVersions {
-    /// By API key, known to this build or not.
-    pub ranges: BTreeMap<i16, RangeInclusive<i16>>,
-    /// The whole answer, with the features.
-    pub response: ApiVersionsResponse,
-}
-
-impl BrokerVersions {
-    fn of(response: ApiVersionsResponse) -> BrokerVersions {
-        let ranges = response.api_keys.iter().map(|a| (a.api_key, a.min_version..=a.max_version)).collect();
-        BrokerVersions { ranges, response }
-    }
-
-    /// The newest version of `R` that both sides speak, not above `cap`.
-    pub fn pick<R: Request>(&self, cap: i16) -> Option<i16> {
-        let theirs = self.ranges.get(&R::KEY.code())?;
-        let version = (*theirs.end()).min(*R::VERSIONS.end()).min(cap);
-        (version >= *theirs.start() && version >= *R::VERSIONS.start()).then_some(version)
-    }
-}
-
-/// The newest version in which a request still names topics by name: this client does not track topic ids, which a
-/// topic that is deleted and created again would change under it.
-fn newest_by_name(key: ApiKey) -> i16 {
-    match key {
-        ApiKey::Produce | ApiKey::Fetch => 12,
-        ApiKey::OffsetCommit | ApiKey::OffsetFetch => 9,
-        _ => i16::MAX,
-    }
-}
 
 struct Pending {
     correlation_id: i32,
@@ -255,7 +228,7 @@ impl Connection {
         };
         let mut version = *ApiVersionsRequest::VERSIONS.end();
         loop {
-            let frame = self.exchange(&request, version, within).await?;
+            let frame = self.exchange(&request, version, within)?.await?;
             let answer = self.decode::<ApiVersionsRequest>(frame.clone(), version);
             let unsupported = ErrorCode::UnsupportedVersion.code();
             match answer {
@@ -304,20 +277,17 @@ impl Connection {
     /// # Errors
     /// [`ClientError::Unsupported`] when the two sides have none in common.
     pub fn version_of<R: Request>(&self) -> Result<i16> {
-        self.versions.pick::<R>(newest_by_name(R::KEY)).ok_or_else(|| ClientError::Unsupported {
-            broker: self.address().to_owned(),
-            api: R::KEY,
-            detail: match self.versions.ranges.get(&R::KEY.code()) {
-                Some(r) => format!(
-                    "it speaks versions {} to {}, this client {} to {}",
-                    r.start(),
-                    r.end(),
-                    R::VERSIONS.start(),
-                    R::VERSIONS.end()
-                ),
-                None => ClientError::REQUEST_UNKNOWN.into(),
-            },
-        })
+        self.versions.pick::<R>(newest_by_name(R::KEY)).ok_or_else(|| self.unsupported(R::KEY, &R::VERSIONS))
+    }
+
+    #[cold]
+    fn unsupported(&self, api: ApiKey, ours: &RangeInclusive<i16>) -> ClientError {
+        let span = |versions: &RangeInclusive<i16>| format!("{} to {}", versions.start(), versions.end());
+        let detail = match self.versions.ranges.get(&api.code()) {
+            Some(theirs) => format!("it speaks versions {}, this client {}", span(theirs), span(ours)),
+            None => ClientError::REQUEST_UNKNOWN.into(),
+        };
+        ClientError::Unsupported { broker: self.address().to_owned(), api, detail }
     }
 
     /// Sends a request in the newest common version and waits for the answer.
@@ -335,7 +305,7 @@ impl Connection {
 
     /// Sends in a given version.
     pub async fn send_in<R: Request>(&self, request: &R, version: i16, timeout: Duration) -> Result<R::Response> {
-        let frame = self.exchange(request, version, timeout).await?;
+        let frame = self.exchange(request, version, timeout)?.await?;
         self.decode::<R>(frame, version)
     }
 
@@ -368,7 +338,7 @@ impl Connection {
         self.shared.silent.get().copied()
     }
 
-    fn decode<R: Request>(&self, frame: Bytes, version: i16) -> Result<R::Response> {
+    pub(super) fn decode<R: Request>(&self, frame: Bytes, version: i16) -> Result<R::Response> {
         let mut reader = Reader::new(frame);
         read_response_header(&mut reader, R::KEY, version)
             .and_then(|_| R::Response::read(&mut reader, version))
@@ -392,39 +362,48 @@ impl Connection {
     pub async fn exchange_raw(&self, api_key: i16, version: i16, body: &[u8], timeout: Duration) -> Result<Bytes> {
         let (reply, answer) = oneshot::channel();
         let write = |out: &mut Vec<u8>| out.extend_from_slice(body);
-        self.enqueue_frame(api_key, "a voter's message", version, write, Reply::Frame(reply))?;
+        self.enqueue_frame(api_key, "a voter's message", version, &write, Reply::Frame(reply))?;
         let frame = self.answer_within("a voter's message", answer, timeout).await?;
         // The correlation id was looked at when the frame came.
         Ok(frame.slice(4.min(frame.len())..))
     }
 
-    async fn exchange<R: Request>(&self, request: &R, version: i16, timeout: Duration) -> Result<Bytes> {
+    /// Queues a request, and gives the wait for its answer.
+    pub(super) fn exchange<R: Request>(
+        &self,
+        request: &R,
+        version: i16,
+        timeout: Duration,
+    ) -> Result<Work<'_, Result<Bytes>>> {
         let (reply, answer) = oneshot::channel();
         self.enqueue(request, version, Reply::Frame(reply))?;
-        self.answer_within(R::KEY.name(), answer, timeout).await
+        Ok(self.answer_within(R::KEY.name(), answer, timeout))
     }
 
-    async fn answer_within(
+    /// Boxed, so that it is compiled once and not into every kind of request.
+    fn answer_within(
         &self,
         what: &'static str,
         answer: oneshot::Receiver<Bytes>,
         timeout: Duration,
-    ) -> Result<Bytes> {
-        match tokio::time::timeout(timeout, answer).await {
-            Ok(Ok(frame)) => Ok(frame),
-            Ok(Err(_)) => Err(self.disconnected(what)),
-            Err(_) => {
-                // Whatever comes later would be answered to nobody; a broker this late is treated as gone.
-                self.shared.close("an answer was late");
-                Err(ClientError::TimedOut { what, broker: self.address().to_owned(), after: timeout })
+    ) -> Work<'_, Result<Bytes>> {
+        Box::pin(async move {
+            match tokio::time::timeout(timeout, answer).await {
+                Ok(Ok(frame)) => Ok(frame),
+                Ok(Err(_)) => Err(self.disconnected(what)),
+                Err(_) => {
+                    // Whatever comes later would be answered to nobody; a broker this late is treated as gone.
+                    self.shared.close("an answer was late");
+                    Err(ClientError::TimedOut { what, broker: self.address().to_owned(), after: timeout })
+                }
             }
-        }
+        })
     }
 
     fn enqueue<R: Request>(&self, request: &R, version: i16, reply: Reply) -> Result<()> {
         self.shared.guard.check(request)?;
         let write = |out: &mut Vec<u8>| request.write(out, version);
-        self.enqueue_frame(R::KEY.code(), R::KEY.name(), version, write, reply)
+        self.enqueue_frame(R::KEY.code(), R::KEY.name(), version, &write, reply)
     }
 
     fn enqueue_frame(
@@ -432,7 +411,7 @@ impl Connection {
         api_key: i16,
         what: &'static str,
         version: i16,
-        write: impl FnOnce(&mut Vec<u8>),
+        write: &dyn Fn(&mut Vec<u8>),
         reply: Reply,
     ) -> Result<()> {
         let correlation_id = self.shared.correlation.fetch_add(1, Ordering::Relaxed);
@@ -491,87 +470,5 @@ fn plain_io(error: &std::io::Error) -> String {
     }
 }
 
-/// Starts the two tasks of a connection.
-fn run<R, W>(
-    read: R,
-    write: W,
-    outgoing: mpsc::UnboundedReceiver<Frame>,
-    shared: &Arc<Shared>,
-    max_frame: usize,
-) -> ReaderTask
-where
-    R: AsyncRead + Unpin + Send + 'static,
-    W: AsyncWrite + Unpin + Send + 'static,
-{
-    tokio::spawn(write_frames(write, outgoing));
-    ReaderTask(tokio::spawn(read_frames(read, Arc::clone(shared), max_frame)).abort_handle())
-}
-
-async fn write_frames(mut socket: impl AsyncWrite + Unpin, mut frames: mpsc::UnboundedReceiver<Frame>) {
-    while let Some(Frame { bytes, written }) = frames.recv().await {
-        // The reading side sees the same end of the connection and tells the waiting requests.
-        if socket.write_all(&bytes).await.is_err() || socket.flush().await.is_err() {
-            return;
-        }
-        if let Some(written) = written {
-            // Who asked may have gone.
-            let _ = written.send(());
-        }
-    }
-    let _ = socket.shutdown().await;
-}
-
-async fn read_frames(mut socket: impl AsyncRead + Unpin, shared: Arc<Shared>, max_frame: usize) {
-    loop {
-        match read_frame(&mut socket, max_frame).await {
-            Ok(frame) => {
-                let Some(pending) = shared.queue.lock().pending.pop_front() else {
-                    return shared.close("the broker answered what was not asked");
-                };
-                let correlation_id = frame.get(..4).and_then(|raw| raw.try_into().ok()).map(i32::from_be_bytes);
-                if correlation_id != Some(pending.correlation_id) {
-                    return shared.close("the broker answered out of order");
-                }
-                // The asker may have given up; the order of the others is kept.
-                let _ = pending.reply.send(frame);
-            }
-            Err(e) => return shared.close_for(&e),
-        }
-    }
-}
-
-/// An answer begins as a TLS record does.
-#[derive(Debug, thiserror::Error)]
-#[error("it answers with TLS")]
-struct IsTls;
-
 /// How long a listener that broke off may take to show what it speaks.
 const PROBE: Duration = Duration::from_secs(2);
-
-async fn read_frame(socket: &mut (impl AsyncRead + Unpin), max_frame: usize) -> std::io::Result<Bytes> {
-    let mut start = [0; 4];
-    socket.read_exact(&mut start).await?;
-    let len = u32::from_be_bytes(start) as usize;
-    if len > max_frame {
-        if is_tls_record(start) {
-            return Err(std::io::Error::new(std::io::ErrorKind::InvalidData, IsTls));
-        }
-        let text = match &start {
-            b"HTTP" => "it answers with HTTP: not a Kafka listener?".to_owned(),
-            _ => format!("an answer of {len} bytes is more than the {max_frame} allowed: not a Kafka listener?"),
-        };
-        return Err(std::io::Error::new(std::io::ErrorKind::InvalidData, text));
-    }
-    // Memory follows the bytes that arrive, not the length that was claimed.
-    let mut frame = BytesMut::with_capacity(len.min(1 << 20));
-    while frame.len() < len {
-        let missing = len - frame.len();
-        if frame.capacity() == frame.len() {
-            frame.reserve(missing.min(frame.len().max(1 << 16)));
-        }
-        if (&mut *socket).take(missing as u64).read_buf(&mut frame).await? == 0 {
-            return Err(std::io::ErrorKind::UnexpectedEof.into());
-        }
-    }
-    Ok(frame.freeze())
-}

@@ -202,9 +202,6 @@ impl Consumer {
 
     /// Waits up to `timeout` for records. An empty answer means that none came in time. In a group, members have to
     /// call it more often than the session timeout.
-    ///
-    /// # Errors
-    /// [`ClientError`] when reading cannot go on.
     pub async fn poll(&mut self, timeout: Duration) -> Result<Vec<PartitionRecords>> {
         if let Some(error) = self.failed.take() {
             return Err(error);

@@ -3,12 +3,13 @@
 
 use std::collections::HashMap;
 use std::future::Future;
-use std::pin::{Pin, pin};
+use std::pin::Pin;
 use std::time::{Duration, Instant};
 
+use bytes::Bytes;
 use parking_lot::Mutex;
 
-use super::{ClientConfig, ClientError, Connection, Result, Security};
+use super::{ClientConfig, ClientError, Connection, Result, Security, Work};
 use logbus_model::ErrorCode;
 use logbus_wire::api::ApiKey;
 use logbus_wire::messages::describe_quorum::{
@@ -100,38 +101,43 @@ impl Connection {
     /// Sends, and looks into it when the answer stays away: gives up on a broker that answers nobody, and on a request
     /// that waits for an active controller where there is none, long before `limit`.
     pub(super) async fn ask<R: Request>(&self, request: &R, version: i16, limit: Duration) -> Result<R::Response> {
-        let answer = self.send_in(request, version, limit);
-        let Some((config, patience)) = self.watch() else { return answer.await };
-        let (begun, mut pause) = (Instant::now(), patience / QUIET);
-        let mut answer = pin!(answer);
-        loop {
-            if let Ok(answer) = tokio::time::timeout(pause, &mut answer).await {
-                return answer;
-            }
-            // An election of controllers is over by then.
-            let needs_controller = DECIDED_ELSEWHERE.contains(&R::KEY) && begun.elapsed() >= patience * (ALONE - 1);
-            let found = tokio::select! {
-                biased;
-                answer = &mut answer => return answer,
-                found = look(self.address().to_owned(), config.clone(), patience - patience / QUIET, needs_controller) => found,
-            };
-            match found {
-                Found::Well => {}
-                Found::Silent => {
-                    self.give_up(begun);
-                    let after = Duration::from_millis(begun.elapsed().as_millis() as u64 / 100 * 100);
-                    return Err(ClientError::TimedOut {
-                        what: R::KEY.name(),
-                        broker: self.address().to_owned(),
-                        after,
-                    });
+        let frame = self.watched(R::KEY, self.exchange(request, version, limit)?).await?;
+        self.decode::<R>(frame, version)
+    }
+
+    fn watched<'a>(&'a self, key: ApiKey, mut answer: Work<'a, Result<Bytes>>) -> Work<'a, Result<Bytes>> {
+        Box::pin(async move {
+            let Some((config, patience)) = self.watch() else { return answer.await };
+            let (begun, mut pause) = (Instant::now(), patience / QUIET);
+            loop {
+                if let Ok(answer) = tokio::time::timeout(pause, &mut answer).await {
+                    return answer;
                 }
-                Found::Leaderless => {
-                    return Err(ClientError::NoController { broker: self.address().to_owned(), what: R::KEY.name() });
+                // An election of controllers is over by then.
+                let needs_controller = DECIDED_ELSEWHERE.contains(&key) && begun.elapsed() >= patience * (ALONE - 1);
+                let found = tokio::select! {
+                    biased;
+                    answer = &mut answer => return answer,
+                    found = look(self.address().to_owned(), config.clone(), patience - patience / QUIET, needs_controller) => found,
+                };
+                match found {
+                    Found::Well => {}
+                    Found::Silent => {
+                        self.give_up(begun);
+                        let after = Duration::from_millis(begun.elapsed().as_millis() as u64 / 100 * 100);
+                        return Err(ClientError::TimedOut {
+                            what: key.name(),
+                            broker: self.address().to_owned(),
+                            after,
+                        });
+                    }
+                    Found::Leaderless => {
+                        return Err(ClientError::NoController { broker: self.address().to_owned(), what: key.name() });
+                    }
                 }
+                pause = (pause * 2).min(patience);
             }
-            pause = (pause * 2).min(patience);
-        }
+        })
     }
 }
 

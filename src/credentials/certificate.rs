@@ -23,9 +23,6 @@ pub struct Certificate {
 
 impl Certificate {
     /// Reads a certificate.
-    ///
-    /// # Errors
-    /// When it is none.
     pub fn parse(der: &[u8]) -> Result<Certificate, Damaged> {
         let mut tbs = Der::new(der).enter(tag::SEQUENCE)?.enter(tag::SEQUENCE)?;
         tbs.take_if(tag::CONTEXT_0)?;

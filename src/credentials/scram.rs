@@ -77,9 +77,6 @@ impl Scram {
     }
 
     /// Checks that the server knows the credential too.
-    ///
-    /// # Errors
-    /// When it does not.
     pub fn check(&self, server_final: &[u8]) -> Result<(), String> {
         let text = std::str::from_utf8(server_final).unwrap_or_default();
         if let Some(error) = text.strip_prefix("e=") {

@@ -23,17 +23,11 @@ pub struct SyntaxError {
 
 impl JavaRegex {
     /// A pattern that is looked for in a text.
-    ///
-    /// # Errors
-    /// When it is none.
     pub fn new(pattern: &str) -> Result<JavaRegex, SyntaxError> {
         JavaRegex::compile(&syntax::translate(pattern)?)
     }
 
     /// A pattern that has to match the whole of a text (`Matcher.matches`).
-    ///
-    /// # Errors
-    /// When it is none.
     pub fn whole(pattern: &str) -> Result<JavaRegex, SyntaxError> {
         JavaRegex::compile(&format!(r"\A(?:{})\z", syntax::translate(pattern)?))
     }

@@ -61,9 +61,6 @@ pub fn make(link: &Link, program: &Path) -> io::Result<()> {
 }
 
 /// Removes a link to the program.
-///
-/// # Errors
-/// When the system refuses.
 pub fn remove(link: &Link) -> io::Result<()> {
     fs::remove_file(&link.path)
 }

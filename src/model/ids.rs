@@ -135,9 +135,6 @@ pub mod uuid_as_text {
     use serde::{Deserialize as _, Deserializer, Serializer};
 
     /// Writes it.
-    ///
-    /// # Errors
-    /// Those of the writer.
     pub fn serialize<S: Serializer>(id: &Uuid, out: S) -> Result<S::Ok, S::Error> {
         out.collect_str(id)
     }

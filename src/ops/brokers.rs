@@ -159,9 +159,6 @@ impl BrokerApis {
 }
 
 /// Asks every node of one side what it speaks, or one of them.
-///
-/// # Errors
-/// [`crate::OpsError`] when the cluster cannot be asked at all.
 pub async fn api_versions(cluster: &Cluster, side: Side, only: Option<i32>) -> Result<Vec<BrokerApis>> {
     let is_wanted = |id: i32| only.is_none_or(|only| only == id);
     let mut all = Vec::new();

@@ -86,9 +86,6 @@ impl Missing {
 impl Evidence {
     /// Asks every broker that the cluster takes for one that serves, and for the active controller. Where the broker that
     /// this client began with has lost the controller and another has not, that one is asked from then on.
-    ///
-    /// # Errors
-    /// [`crate::OpsError`] when nobody answers.
     pub async fn gather(cluster: &Cluster) -> Result<Evidence> {
         let metadata = cluster.metadata(Topics::None).await?;
         let (silent, controller) = tokio::join!(silent(cluster, &metadata), controller(cluster, &metadata));
@@ -104,9 +101,6 @@ impl Evidence {
     }
 
     /// Whether there is an active controller right now, or why it is taken for missing.
-    ///
-    /// # Errors
-    /// [`crate::OpsError`] when nobody answers.
     pub async fn leader_now(cluster: &Cluster) -> Result<Result<Option<i32>, String>> {
         let metadata = cluster.metadata(Topics::None).await?;
         let answer = cluster.ask_who_leads(Target::Any).await;

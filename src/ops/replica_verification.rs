@@ -88,9 +88,6 @@ pub struct Verification {
 
 impl Verification {
     /// Looks up the replicas of the topics that `wanted` takes; none of them makes a verification of nothing.
-    ///
-    /// # Errors
-    /// [`OpsError`] when the cluster cannot be asked.
     pub async fn of_topics(
         cluster: &Cluster,
         limits: FetchLimits,

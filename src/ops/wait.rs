@@ -41,9 +41,6 @@ pub enum Condition {
 }
 
 /// Whether it holds now; if not, what is missing.
-///
-/// # Errors
-/// [`OpsError`] when the cluster cannot be asked.
 pub async fn holds(cluster: &Cluster, condition: &Condition) -> Result<Result<(), String>> {
     let evidence = Evidence::gather(cluster).await?;
     if !evidence.is_led() {

@@ -5,33 +5,30 @@ mod activation;
 mod broker_liveness;
 mod client_quotas;
 mod cluster;
+mod desk;
 mod tokens;
 mod topics;
 mod upkeep;
 mod users;
 mod wire;
 
-use std::future::Future;
 use std::path::PathBuf;
-use std::pin::Pin;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::time::Instant;
 
-use tokio::sync::{Notify, mpsc, oneshot};
+use tokio::sync::{mpsc, oneshot};
 use tokio::task::JoinHandle;
 
 pub use self::broker_liveness::Lifeline;
+use self::desk::{Active, Desk, run};
 use super::durations::Durations;
 use super::metadata::MetadataCache;
-use super::quorum::{Committed, Leadership, ProposeError, Quorum};
-use logbus_model::{BrokerId, ErrorCode, LeaderEpoch, Offset, TimestampMs, Uuid};
+use super::quorum::Quorum;
+use logbus_model::{BrokerId, ErrorCode, Offset, TimestampMs, Uuid};
 use logbus_state::controller::{
-    AlterConfigs, BrokerSessions, ConfigRules, Context, Decision, Defaults, HeartbeatAnswer, ProducerIdBlock, Refusal,
-    allocate_producer_ids, alter_configs, broker_heartbeat, offsets_taken, register_broker, unregister_broker,
+    AlterConfigs, ConfigRules, Context, Decision, Defaults, HeartbeatAnswer, ProducerIdBlock, Refusal,
+    allocate_producer_ids, alter_configs, broker_heartbeat, register_broker, unregister_broker,
 };
-use logbus_state::metadata::{ApplyError, LogPosition, MetadataChanges, MetadataImage, record_version};
-use logbus_state::quotas::MutationQuotas;
 use logbus_wire::messages::broker_heartbeat::BrokerHeartbeatRequest;
 use logbus_wire::messages::broker_registration::BrokerRegistrationRequest;
 use logbus_wire::records::metadata::{
@@ -230,283 +227,6 @@ fn not_controller(leader: Option<BrokerId>) -> Refusal {
         None => "No controller appears to be active.".to_owned(),
     };
     Refusal::new(ErrorCode::NotController, text)
-}
-
-/// What the controller has while it leads. Dropped, never rolled back, when it does not.
-struct Active {
-    epoch: LeaderEpoch,
-    /// The committed image with every proposal since.
-    tip: MetadataImage,
-    sessions: BrokerSessions,
-    /// What comes again and again.
-    tasks: Vec<upkeep::Task>,
-    /// What clients may still have created and deleted.
-    mutations: MutationQuotas,
-    settings: ControllerSettings,
-    rules: Arc<dyn ConfigRules>,
-}
-
-impl Active {
-    fn ctx(&self) -> Context<'_> {
-        Context { image: &self.tip, rules: &*self.rules, defaults: self.settings.defaults }
-    }
-
-    /// Moves the tip over a command's records, as the log will hold them.
-    fn advance(&mut self, records: &[MetadataRecord]) -> Result<(), ApplyError> {
-        let mut next = self.tip.clone();
-        for record in records {
-            next.apply(record, &mut MetadataChanges::default())?;
-        }
-        if records.iter().any(|record| matches!(record, MetadataRecord::ClientQuotaRecord(_))) {
-            self.mutations.changed();
-        }
-        let offset = self.tip.offset() + offsets_taken(records.len());
-        self.tip = next.at(LogPosition { offset, epoch: self.epoch });
-        Ok(())
-    }
-}
-
-type Finish = Box<dyn FnOnce(Result<Offset, Refusal>) + Send>;
-
-/// A command whose records are to be proposed, and what to do when they are committed.
-struct Staged {
-    records: Vec<MetadataRecord>,
-    end: Offset,
-    finish: Finish,
-}
-
-struct Desk {
-    times: Arc<ControllerTimes>,
-    /// Its own queue, for what it has others find out.
-    jobs: mpsc::WeakSender<Job>,
-    settings: ControllerSettings,
-    rules: Arc<dyn ConfigRules>,
-    quorum: Arc<dyn Quorum>,
-    metadata: Arc<MetadataCache>,
-    active: Option<Active>,
-    /// The last other node that led, as far as this one saw.
-    predecessor: Option<BrokerId>,
-    staged: Vec<Staged>,
-    proposals: Arc<Proposals>,
-}
-
-/// What was proposed and is not settled yet.
-#[derive(Debug, Default)]
-struct Proposals {
-    open: AtomicUsize,
-    /// One was not committed: the tip holds what the log does not.
-    lost: AtomicBool,
-    settled: Notify,
-}
-
-impl Proposals {
-    fn settle(&self, committed: bool) {
-        if !committed {
-            self.lost.store(true, Ordering::Release);
-        }
-        self.open.fetch_sub(1, Ordering::AcqRel);
-        self.settled.notify_one();
-    }
-}
-
-impl Desk {
-    fn work<A: Send + 'static>(
-        &mut self,
-        decide: impl FnOnce(&mut Active, TimestampMs) -> Result<Decision<A>, Refusal>,
-        reply: oneshot::Sender<Result<Answered<A>, Refusal>>,
-    ) {
-        let leader = self.quorum.leadership().borrow().leader;
-        let Some(active) = &mut self.active else {
-            let _ = reply.send(Err(not_controller(leader)));
-            return;
-        };
-        let decision = match decide(active, TimestampMs::steady()) {
-            Ok(decision) => decision,
-            Err(refusal) => {
-                let _ = reply.send(Err(refusal));
-                return;
-            }
-        };
-        let Decision { records, answer } = decision;
-        if let Err(fault) = active.advance(&records) {
-            tracing::error!("the controller decided what its own state contradicts: {fault}");
-            let _ = reply.send(Err(ErrorCode::UnknownServerError.into()));
-            return;
-        }
-        let finish: Finish = Box::new(move |result| {
-            let _ = reply.send(result.map(|offset| Answered { answer, offset }));
-        });
-        // An answer without records may rest on records that are not committed yet: it waits for them all the same.
-        self.staged.push(Staged { records, end: active.tip.offset(), finish });
-    }
-
-    /// Proposes what is staged; commands that wait together are written together.
-    async fn propose(&mut self) {
-        for staged in std::mem::take(&mut self.staged) {
-            let Some(active) = &self.active else {
-                (staged.finish)(Err(not_controller(None)));
-                continue;
-            };
-            if staged.records.is_empty() {
-                let (metadata, mut leadership) = (Arc::clone(&self.metadata), self.quorum.leadership());
-                let epoch = active.epoch;
-                if metadata.peek().offset() >= staged.end {
-                    (staged.finish)(Ok(staged.end));
-                    continue;
-                }
-                tokio::spawn(async move {
-                    let lost = async { leadership.wait_for(|now| now.epoch != epoch).await.map(drop) };
-                    tokio::select! {
-                        () = metadata.wait_published(staged.end) => (staged.finish)(Ok(staged.end)),
-                        _ = lost => (staged.finish)(Err(not_controller(None))),
-                    }
-                });
-                continue;
-            }
-            let level = active.tip.features().metadata_version();
-            let values = wrapped(staged.records).map(|r| r.to_value(record_version(&r, level))).collect();
-            match self.quorum.propose(active.epoch, values).await {
-                Ok(committed) => {
-                    self.proposals.open.fetch_add(1, Ordering::AcqRel);
-                    let proposals = Arc::clone(&self.proposals);
-                    let (times, proposed) = (Arc::clone(&self.times), Instant::now());
-                    let committed: Committed = Box::pin(async move {
-                        let offset = committed.await?;
-                        times.commit.add(proposed.elapsed());
-                        Ok(offset)
-                    });
-                    drop(tokio::spawn(settle(committed, staged.end, staged.finish, proposals)));
-                }
-                Err(error) => {
-                    (staged.finish)(Err(refusal_of(&error)));
-                    self.resign(&error);
-                }
-            }
-        }
-    }
-
-    /// Lets the tip and the published image be one, once everything proposed is in it: else each would keep its own
-    /// copy of whatever changed since this controller began. What the quorum writes by itself, a change of its voters,
-    /// takes offsets too: the image may be further than the tip.
-    fn share(&mut self) {
-        let image = self.metadata.peek();
-        if let Some(active) = &mut self.active
-            && self.staged.is_empty()
-            && self.proposals.open.load(Ordering::Acquire) == 0
-            && image.position().offset >= active.tip.position().offset
-        {
-            active.tip = (**image).clone();
-        }
-    }
-
-    fn resign(&mut self, why: &ProposeError) {
-        if self.active.take().is_some() {
-            tracing::info!("no longer the active controller: {why}");
-        }
-    }
-
-    /// Takes over, or steps back, as the quorum says.
-    fn follow(&mut self, now: Leadership) {
-        let is_active = self.active.as_ref().is_some_and(|active| active.epoch == now.epoch);
-        if !now.active {
-            let me = BrokerId(self.settings.registration.controller_id);
-            self.predecessor = now.leader.filter(|id| *id != me).or(self.predecessor);
-            if self.active.is_some() {
-                self.active = None;
-                tracing::info!(epoch = now.epoch.get(), "no longer the active controller");
-            }
-            return;
-        }
-        if is_active {
-            return;
-        }
-        if self.proposals.open.load(Ordering::Acquire) > 0 {
-            // What this controller proposed before may yet come, and belongs into the image that it begins from.
-            return;
-        }
-        self.proposals.lost.store(false, Ordering::Release);
-        let mut tip = (*self.metadata.image()).clone();
-        let open = self.quorum.open_transaction();
-        if let Some(end) = open {
-            // The image is that of before the transaction; the log goes on behind what stands of it.
-            tip = tip.at(LogPosition { offset: end, epoch: now.epoch });
-        }
-        let mut sessions = BrokerSessions::new(self.settings.session_timeout_ms);
-        let started = TimestampMs::steady();
-        // Every broker that may be alive gets a whole session to find the new controller. That of this very node as well:
-        // it may be none any more.
-        for broker in tip.brokers().filter(|broker| !broker.fenced) {
-            sessions.expect(broker.id, broker.fenced, started);
-        }
-        let (settings, rules) = (self.settings.clone(), Arc::clone(&self.rules));
-        let tasks = upkeep::tasks(&*rules, started);
-        let mutations = MutationQuotas::new(topics::quota_span(&*rules));
-        self.active = Some(Active { epoch: now.epoch, tip, sessions, tasks, mutations, settings, rules });
-        tracing::info!(epoch = now.epoch.get(), "became the active controller");
-        if open.is_some() {
-            tracing::warn!("an earlier controller left a metadata transaction open; it is aborted");
-            let (reply, _) = oneshot::channel();
-            self.work(|_, _| Ok(activation::abort_transaction()), reply);
-        }
-        let (reply, _) = oneshot::channel();
-        self.work(|active, _| Ok(activation::activation(active)), reply);
-        if let Some(id) = self.predecessor.take() {
-            // It lost the lead for a reason: if that was its end, the broker beside it went as well.
-            self.look_for(id);
-        }
-    }
-}
-
-async fn run(mut desk: Desk, mut queue: mpsc::Receiver<Job>) {
-    let mut leadership = desk.quorum.leadership();
-    let proposals = Arc::clone(&desk.proposals);
-    loop {
-        let now = *leadership.borrow_and_update();
-        if desk.proposals.lost.load(Ordering::Acquire) {
-            desk.resign(&ProposeError::Lost);
-        }
-        desk.follow(now);
-        desk.propose().await;
-        desk.share();
-        let deadline = desk.next_deadline();
-        let alarm: Pin<Box<dyn Future<Output = ()> + Send>> = match deadline {
-            Some(wait) => Box::pin(tokio::time::sleep(wait)),
-            None => Box::pin(std::future::pending()),
-        };
-        tokio::select! {
-            changed = leadership.changed() => if changed.is_err() { return },
-            job = queue.recv() => match job {
-                Some(job) => {
-                    job(&mut desk);
-                    while desk.staged.len() < 64 && let Ok(job) = queue.try_recv() {
-                        job(&mut desk);
-                    }
-                }
-                None => return,
-            },
-            () = alarm => {
-                desk.mind_the_silent();
-                desk.keep_up();
-            }
-            () = proposals.settled.notified() => {}
-        }
-    }
-}
-
-async fn settle(committed: Committed, expected: Offset, finish: Finish, proposals: Arc<Proposals>) {
-    let result = committed.await;
-    proposals.settle(result.is_ok());
-    if let Ok(offset) = result
-        && offset != expected
-    {
-        // Epochs of brokers were taken from the expected offset; they stay unique and ascending all the same.
-        tracing::warn!(%offset, %expected, "records of the controller did not land where it expected them");
-    }
-    finish(result.map_err(|error| refusal_of(&error)));
-}
-
-fn refusal_of(error: &ProposeError) -> Refusal {
-    Refusal::new(ErrorCode::NotController, error.to_string())
 }
 
 /// A command's records as the log holds them: more than one stand between transaction markers.

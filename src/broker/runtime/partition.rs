@@ -3,7 +3,6 @@
 use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
-use std::time::Instant;
 
 use arc_swap::ArcSwap;
 use parking_lot::{Condvar, Mutex, MutexGuard};
@@ -20,18 +19,19 @@ pub use self::moving::{COPIED_AT_ONCE, CopyError, Look, Swapped};
 pub(crate) use self::opening::off_the_worker;
 pub use self::read::{FetchWait, FollowerRead, ReadAnswer, ReadRequest};
 use self::times::Belief;
+pub use self::traffic::Traffic;
 use super::durations::Durations;
 use super::flusher::Flusher;
 use super::log_dirs::Room;
 use super::page_cache::PageCacheBound;
 use super::pending_maintenance::{PartitionKey, PendingMaintenance};
 use super::replication::IsrProposals;
-use super::waiters::{Durable, Settled, Waiters};
+use super::waiters::{Settled, Waiters};
 use logbus_log::files::TopicIds;
-use logbus_log::{AppendInfo, LogError, RecoverySpec};
+use logbus_log::{LogError, RecoverySpec};
 use logbus_model::{BrokerId, ErrorCode, LeaderEpoch, Offset, TimestampMs, TopicPartition, Uuid};
-use logbus_state::group_commit::{self, GroupCommit};
-use logbus_state::partition::{Acks, Assigned, Assignment, Isolation, PartitionState, TurnedAway, Verifications};
+use logbus_state::group_commit::GroupCommit;
+use logbus_state::partition::{Assigned, Assignment, PartitionState, TurnedAway, Verifications};
 use logbus_state::produce::ProduceRefusal;
 
 mod appending;
@@ -40,12 +40,14 @@ mod combine;
 mod condition;
 mod config;
 mod following;
+mod inner;
 mod leading;
 mod log;
 mod moving;
 mod opening;
 mod read;
 mod times;
+mod traffic;
 mod transactional;
 mod upkeep;
 
@@ -157,44 +159,6 @@ pub struct Inner {
     stirred: bool,
     asked_for_mark: bool,
     clients: Option<Box<Clients>>,
-}
-
-/// What clients wrote to a partition and read from it, since this broker holds it.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Traffic {
-    /// Bytes of record batches written.
-    pub bytes_in: u64,
-    /// Records written.
-    pub records_in: u64,
-    /// Bytes of record batches read.
-    pub bytes_out: u64,
-    /// Requests that wrote.
-    pub writes: u64,
-    /// Requests that read records.
-    pub reads: u64,
-}
-
-impl std::ops::AddAssign for Traffic {
-    fn add_assign(&mut self, other: Traffic) {
-        self.bytes_in += other.bytes_in;
-        self.records_in += other.records_in;
-        self.bytes_out += other.bytes_out;
-        self.writes += other.writes;
-        self.reads += other.reads;
-    }
-}
-
-impl Traffic {
-    const fn wrote(&mut self, bytes: usize, records: i32) {
-        self.bytes_in += bytes as u64;
-        self.records_in += records.unsigned_abs() as u64;
-        self.writes += 1;
-    }
-
-    const fn read(&mut self, bytes: usize) {
-        self.bytes_out += bytes as u64;
-        self.reads += 1;
-    }
 }
 
 /// A partition that this broker holds. Its log is opened when it is first wanted.
@@ -470,86 +434,5 @@ impl Partition {
         let inner = self.inner.lock();
         let assignment = inner.state.assignment();
         (assignment.leader, assignment.leader_epoch)
-    }
-}
-
-impl Inner {
-    /// Whether checkpoints know more of the log's end than the log does, and are to be left as they are.
-    pub fn has_lost_end(&self) -> bool {
-        self.log.made().is_some_and(|log| log.lost_end() > log.end_offset())
-    }
-
-    /// Brings the state in line with a log that was just opened, or made.
-    fn settle(&mut self, now: TimestampMs) {
-        let (start, end) = (self.log.start_offset(), self.log.end_offset());
-        self.state.begin(end, now);
-        self.state.advance(end, self.config.isr_rules(), now);
-        self.state.clamp(start, end);
-    }
-
-    /// First offset that a reader may not see.
-    pub fn readable_end(&self, isolation: Isolation) -> Offset {
-        match isolation {
-            Isolation::ReadUncommitted => self.state.high_watermark(),
-            Isolation::ReadCommitted => self.log.last_stable_offset(self.state.high_watermark()),
-            Isolation::Replica => self.log.end_offset(),
-        }
-    }
-
-    /// What clients wrote and read here.
-    pub fn traffic(&self) -> Traffic {
-        self.clients.as_deref().map(|clients| clients.traffic).unwrap_or_default()
-    }
-
-    /// Books an append with those that wait for a sync. Whether its answer must wait for one.
-    fn note(&mut self, info: &AppendInfo, bytes: usize) -> bool {
-        let (first, end) = (info.first_offset, info.last_offset.next());
-        if info.duplicate {
-            return self.commits.is_waiting(first, end);
-        }
-        let append = group_commit::Append { first, end, bytes };
-        self.commits.appended(append, self.log.recovery_point(), self.config.log.flush_messages)
-    }
-
-    /// What is told of an append, and the waits for what it still lacks.
-    fn appended(&mut self, info: &AppendInfo, records: i32, acks: Acks, must_wait: bool) -> Appended {
-        let end = info.last_offset.next();
-        Appended {
-            base_offset: info.first_offset,
-            log_append_time: info.log_append_time.unwrap_or(TimestampMs::NONE),
-            log_start: self.log.start_offset(),
-            records,
-            durable: (must_wait && acks != Acks::None).then(|| self.waiters.add_sync(end)),
-            commit: (acks == Acks::All && self.state.high_watermark() < end).then(|| self.waiters.add_commit(end)),
-        }
-    }
-
-    /// Moves the high watermark after the log or the ISR moved, and tells those who wait; `appended` is how many bytes
-    /// readers see with it.
-    fn after_move(&mut self, appended: usize, now: TimestampMs) {
-        let end = self.commits.counted_end(self.log.end_offset());
-        if self.state.advance(end, self.config.isr_rules(), now) {
-            self.high_watermark_moved(appended);
-        }
-    }
-
-    /// Tells of a high watermark that moved.
-    fn high_watermark_moved(&mut self, appended: usize) {
-        let high_watermark = self.state.high_watermark();
-        self.log.on_high_watermark(high_watermark);
-        let outcome = self.state.judge_committed(self.config.min_insync);
-        self.waiters.committed(high_watermark, outcome);
-        // With other replicas it passes what was appended before: how much that is, each fetch finds out itself.
-        let alone = self.state.is_leader() && self.state.followers().is_empty();
-        self.waiters.readable(if alone { i64::try_from(appended).unwrap_or(i64::MAX).max(1) } else { i64::MAX });
-        self.waiters.high_watermark_moved();
-    }
-
-    /// A sync of the log succeeded: who is durable by it, and whether more wait for the next.
-    fn sync_succeeded(&mut self) -> (Durable, bool) {
-        let covered = self.commits.sync_succeeded(Instant::now());
-        let Some(up_to) = covered.up_to else { return (Durable::default(), covered.again) };
-        self.after_move(covered.bytes, TimestampMs::steady());
-        (self.waiters.durable(up_to), covered.again)
     }
 }

@@ -3,17 +3,18 @@
 //! Partitions, their flusher, moves and replication know each other by name: each hands a partition to the next.
 
 mod moving;
+mod removal;
 
 use std::collections::HashMap;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Weak};
-use std::thread::{self, JoinHandle};
+use std::thread::JoinHandle;
 
 use foldhash::fast::RandomState;
 use parking_lot::{Mutex, RwLock};
 use tokio::sync::Notify;
-use tracing::{error, info, warn};
+use tracing::{error, warn};
 
 pub use self::moving::log_start_line;
 use super::flusher::{Flusher, SYNCS_AT_ONCE};
@@ -25,7 +26,7 @@ use super::partition::{Background, Home, LogPresence, Partition, PartitionConfig
 use super::pending_maintenance::PendingMaintenance;
 use super::replication::IsrProposals;
 use logbus_log::LogError;
-use logbus_log::files::{self, TopicIds};
+use logbus_log::files::TopicIds;
 use logbus_model::{BrokerId, ErrorCode, Offset, PartitionId, TimestampMs, TopicName, TopicPartition, Uuid};
 use logbus_state::metadata::DirectoryId;
 use logbus_state::partition::{Assignment, PartitionState};
@@ -316,112 +317,6 @@ impl Replicas {
             index.names.remove(&earlier);
         }
         replaced
-    }
-
-    /// Lets go of a partition; `deleted` also removes its data. The controller's word does not wait for a log that is
-    /// opened right now, which may take long: the partition is taken down behind that, and one that is to have its name
-    /// waits.
-    pub fn remove(&self, topic_id: Uuid, partition: PartitionId, deleted: bool) {
-        let Ok(gone) = self.by_id(topic_id, partition) else { return };
-        self.unindex(&gone);
-        let was_opened = !gone.is_unopened();
-        let later = || {
-            let (replicas, leaves) = (self.myself.upgrade()?, Arc::clone(&gone));
-            let take_down = move || replicas.take_down(&leaves, was_opened, deleted);
-            thread::Builder::new().name("removal".to_owned()).spawn(take_down).ok()
-        };
-        match gone.begin_to_go().then(later).flatten() {
-            Some(thread) => {
-                let mut leaving = self.leaving.lock();
-                leaving.retain(|_, thread| !thread.is_finished());
-                leaving.insert(gone.name().clone(), thread);
-            }
-            None => self.take_down(&gone, was_opened, deleted),
-        }
-    }
-
-    /// Waits until an earlier partition of that name has given up its directory.
-    fn wait_for_leaving(&self, name: &TopicPartition) {
-        let leaving = self.leaving.lock().remove(name);
-        if let Some(Err(_)) = leaving.map(JoinHandle::join) {
-            error!(partition = %name, "an earlier partition of that name was not taken down in order");
-        }
-    }
-
-    fn unindex(&self, gone: &Partition) {
-        let mut index = self.index.write();
-        let name = &gone.name().topic;
-        let mut topic_is_gone = false;
-        if let Some((_, slots)) = index.by_name.get_mut(name.as_str()) {
-            if let Some(slot) = slots.get_mut(gone.name().partition as usize) {
-                *slot = None;
-            }
-            topic_is_gone = slots.iter().all(Option::is_none);
-        }
-        if topic_is_gone {
-            index.by_name.remove(name.as_str());
-            index.names.remove(&gone.topic_id());
-        }
-    }
-
-    fn take_down(&self, gone: &Partition, was_opened: bool, deleted: bool) {
-        gone.go_offline_with(ErrorCode::UnknownTopicOrPartition);
-        // A start replays the life of every topic, also of one whose name another took over since: files and lines of
-        // a log that was not looked at yet may be the other's.
-        let path = gone.log_dir().join(gone.name().to_string());
-        let is_its_own =
-            was_opened || matches!(files::read_partition_metadata(&path), Ok(Some(id)) if id == gone.topic_id());
-        if let Some(future) = self.futures.of(gone.replica_key()) {
-            self.drop_copy(&future);
-        }
-        if deleted && is_its_own {
-            self.mark_deleted(gone);
-        }
-        if let Some(dir) = self.dirs.at(&gone.log_dir()) {
-            dir.count(-1);
-            dir.release(gone.name());
-            if self.has_started.load(Ordering::Acquire) {
-                dir.checkpoints().lock().forget(gone.name());
-            }
-        }
-    }
-
-    /// Renames a deleted partition's directory, so that its name is free at once; the files go later.
-    fn mark_deleted(&self, gone: &Partition) {
-        self.bury_dir(gone, &gone.log_dir().join(gone.name().to_string()));
-    }
-
-    fn bury_dir(&self, gone: &Partition, path: &Path) {
-        let deleted_dir = path.with_file_name(files::delete_dir_name(gone.name()));
-        match std::fs::rename(path, &deleted_dir) {
-            Ok(()) => {
-                info!(partition = %gone.name(), dir = %deleted_dir.display(), "log marked for deletion");
-                self.remove_later(gone, deleted_dir);
-            }
-            Err(e) if e.kind() == std::io::ErrorKind::NotFound => {}
-            Err(e) => error!(partition = %gone.name(), error = %e, "cannot mark the log for deletion"),
-        }
-    }
-
-    /// Has a renamed directory removed after `file.delete.delay.ms`.
-    fn remove_later(&self, gone: &Partition, deleted_dir: PathBuf) {
-        let delay = gone.config().log.file_delete_delay_ms;
-        self.deleted_dirs.lock().push((TimestampMs::now() + delay, deleted_dir));
-    }
-
-    /// Removes the directories of deleted partitions whose delay (`file.delete.delay.ms`) is over.
-    pub fn remove_deleted_dirs(&self, now: TimestampMs) {
-        let due: Vec<PathBuf> = {
-            let mut deleted_dirs = self.deleted_dirs.lock();
-            let (due, later) = std::mem::take(&mut *deleted_dirs).into_iter().partition(|(at, _)| *at <= now);
-            *deleted_dirs = later;
-            due.into_iter().map(|(_, path): (TimestampMs, PathBuf)| path).collect()
-        };
-        for path in due {
-            if let Err(e) = std::fs::remove_dir_all(&path) {
-                warn!(dir = %path.display(), error = %e, "cannot remove a deleted log");
-            }
-        }
     }
 
     /// Gives every partition of a topic new settings.

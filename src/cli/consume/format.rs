@@ -92,9 +92,6 @@ impl Formatter {
     }
 
     /// Writes one record.
-    ///
-    /// # Errors
-    /// What the output says.
     pub fn write(&self, topic: &str, partition: i32, record: &Record<'_>, out: &mut impl Write) -> io::Result<()> {
         match self {
             Formatter::Value => {

@@ -1,6 +1,7 @@
 //! `logbus dump-log`: partition files in words. Files print as Kafka's own tool prints them, directories as a table of
 //! their segments, both in other forms on request; sums of who wrote; and indexes made anew.
 
+mod error;
 pub(crate) mod lines;
 mod pieces;
 mod progress;
@@ -16,6 +17,7 @@ use pieces::{Piece, Pieces};
 use progress::{InFile, Progress};
 use summary::Summary;
 
+use self::error::{ShowError, plain_words, tell};
 use super::error::{CliError, Exit};
 use super::human;
 use super::output::Output;
@@ -25,7 +27,7 @@ use crate::kafka::grammar::usage::{Stop, Streams};
 use crate::kafka::node::dump_log::{OPTIONS, dump_files};
 use logbus_java_regex::JavaRegex;
 use logbus_model::TimestampMs;
-use logbus_offline::dump::{Decoder, DumpError, Filter, KeyMatch, Plain, cores, expand, in_order, partitions};
+use logbus_offline::dump::{Decoder, Filter, KeyMatch, Plain, cores, expand, in_order, partitions};
 
 /// The command's arguments.
 #[derive(Args, Clone, Debug)]
@@ -457,23 +459,6 @@ fn logs_of(directory: &Path) -> io::Result<Vec<PathBuf>> {
     Ok(logbus_offline::dump::segments(directory)?.into_iter().map(|(log, _)| log).collect())
 }
 
-/// Tells in a line and a hint why a path could not be shown.
-fn tell(path: &Path, trouble: ShowError, err: &mut dyn Write) -> Exit {
-    let text = match trouble {
-        ShowError::Dump(error) => error.to_string(),
-        ShowError::Io(error) => format!("{}: {error}", path.display()),
-        ShowError::Said(text) => format!("{}: {text}", path.display()),
-        ShowError::Cli(error) => error.to_string(),
-    };
-    let hint = if path.exists() {
-        "it reads the files of a partition, or its directory, as in logbus-data/clicks-0"
-    } else {
-        "is the path right? `logbus storage info` shows what data directories hold"
-    };
-    let _ = writeln!(err, "error: {text}\nhint: {hint}");
-    Exit::Failed
-}
-
 /// Bytes of the logs that a path names: what the time goes into.
 fn all_bytes(path: &Path) -> u64 {
     if !path.is_dir() {
@@ -491,186 +476,5 @@ fn bytes_to_read(path: &Path) -> u64 {
     }
 }
 
-/// A Java exception's message without what Java puts before it.
-fn plain_words(text: &str) -> String {
-    let Some(rest) = text.strip_prefix("Exception in thread \"main\" ") else { return text.to_owned() };
-    match rest.split_once(": ") {
-        Some((class, _)) if class.ends_with("NoSuchFileException") => "there is no such file".to_owned(),
-        Some((class, message)) if class.ends_with("NumberFormatException") => {
-            format!("the name does not begin with the segment's base offset ({message})")
-        }
-        Some((_, message)) => message.to_owned(),
-        None => "no batch where the index points".to_owned(),
-    }
-}
-
-/// Why a path could not be shown.
-#[derive(Debug)]
-enum ShowError {
-    Dump(DumpError),
-    Io(io::Error),
-    Said(String),
-    Cli(CliError),
-}
-
-impl std::fmt::Display for ShowError {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        match self {
-            ShowError::Dump(error) => error.fmt(f),
-            ShowError::Io(error) => error.fmt(f),
-            ShowError::Said(text) => f.write_str(text),
-            ShowError::Cli(error) => error.fmt(f),
-        }
-    }
-}
-
-impl From<CliError> for ShowError {
-    fn from(error: CliError) -> ShowError {
-        ShowError::Cli(error)
-    }
-}
-
-impl From<io::Error> for ShowError {
-    fn from(error: io::Error) -> ShowError {
-        ShowError::Io(error)
-    }
-}
-
-impl From<DumpError> for ShowError {
-    fn from(error: DumpError) -> ShowError {
-        ShowError::Dump(error)
-    }
-}
-
 #[cfg(test)]
-mod tests {
-    use super::*;
-    use clap::Parser;
-
-    #[derive(Parser)]
-    struct Cli {
-        #[command(flatten)]
-        dump: DumpLog,
-    }
-
-    fn dumped(words: &[&str]) -> (Exit, String, String) {
-        let words = std::iter::once("dump-log").chain(words.iter().copied());
-        let cli = Cli::try_parse_from(words).unwrap();
-        let (mut out, mut err) = (Vec::new(), Vec::new());
-        let filter = cli.dump.filter().unwrap();
-        let code = cli.dump.dump(&cli.dump.paths, &filter, &Progress::none(), &mut out, &mut err).unwrap();
-        (code, String::from_utf8(out).unwrap(), String::from_utf8(err).unwrap())
-    }
-
-    const TXN: &str = "../../tests/golden/dump-log/txn-0/00000000000000000000.log";
-
-    #[test]
-    fn files_print_as_kafkas_tool_prints_them() {
-        let (code, out, _) = dumped(&[TXN, "-p", "--from-offset", "2", "--to-offset", "3"]);
-        assert_eq!(code, Exit::Done);
-        let offsets: Vec<&str> =
-            out.lines().filter_map(|line| line.strip_prefix("| offset: ")).map(|rest| &rest[..1]).collect();
-        assert_eq!(offsets, ["2", "3"]);
-        assert!(out.contains(" key: k2 payload: tx0-2"));
-    }
-
-    #[test]
-    fn json_is_one_document_a_line() {
-        let (code, out, _) = dumped(&[TXN, "-p", "-o", "json", "--to-offset", "5"]);
-        assert_eq!(code, Exit::Done);
-        let lines: Vec<serde_json::Value> = out.lines().map(|line| serde_json::from_str(line).unwrap()).collect();
-        assert_eq!(lines[0]["kind"], "batch");
-        assert_eq!(lines[3]["headers"][0]["key"], "trace");
-        assert_eq!(lines.last().unwrap()["control"]["type"], "COMMIT");
-    }
-
-    #[test]
-    fn a_directory_is_a_table_of_its_segments() {
-        let (code, out, err) = dumped(&["../../tests/golden/dump-log/torn-0"]);
-        assert_eq!(code, Exit::Done);
-        let lines: Vec<&str> = out.lines().collect();
-        assert!(lines[0].starts_with("SEGMENT               RECORDS  BATCHES   SIZE"), "{out}");
-        assert!(lines[1].contains("torn tail: "), "{out}");
-        assert!(err.contains("next: logbus dump-log "), "{err}");
-    }
-
-    #[test]
-    fn the_clusters_own_topics_are_decoded_by_their_directory() {
-        let (_, out, _) = dumped(&["../../tests/golden/dump-log/__transaction_state-0", "-p"]);
-        assert!(out.contains(r#"key: {"type":"0","data":{"transactionalId":"tx-1"}}"#));
-    }
-
-    #[test]
-    fn what_cannot_be_read_is_one_line_a_hint_and_exit_code_1() {
-        let (code, _, err) = dumped(&["../../tests/golden/dump-log/nowhere.log"]);
-        assert_eq!(code, Exit::Failed);
-        let lines: Vec<&str> = err.lines().collect();
-        assert!(lines.len() == 2 && lines[0].starts_with("error: ") && lines[1].starts_with("hint: "), "{err}");
-    }
-
-    #[test]
-    fn filters_choose_records_and_the_batches_that_have_them() {
-        let (_, out, _) = dumped(&[TXN, "-p", "-o", "json", "--key", "k2"]);
-        let lines: Vec<serde_json::Value> = out.lines().map(|line| serde_json::from_str(line).unwrap()).collect();
-        assert_eq!(lines.iter().map(|l| l["kind"].as_str().unwrap()).collect::<Vec<_>>()[..2], ["batch", "record"]);
-        assert!(lines.iter().filter(|l| l["kind"] == "record").all(|l| l["key"] == "k2"), "{out}");
-        let (_, out, _) = dumped(&[TXN, "-p", "--key-regex", "^k[0-9]$", "--to-offset", "1"]);
-        assert_eq!(out.lines().filter(|line| line.starts_with("| offset: ")).count(), 2, "{out}");
-        let (_, out, _) = dumped(&[TXN, "-o", "name", "--from-offset", "2", "--to-offset", "3"]);
-        assert_eq!(out, "txn-0:2\ntxn-0:3\n");
-        let (_, none, _) = dumped(&[TXN, "-o", "name", "--from-time", "2100-01-01"]);
-        assert_eq!(none, "");
-    }
-
-    #[test]
-    fn several_files_are_told_in_their_order_and_rows_take_columns() {
-        let lz4 = "../../tests/golden/dump-log/lz4-0/00000000000000000000.log";
-        let gzip = "../../tests/golden/dump-log/gzip-0";
-        let (code, out, _) = dumped(&[lz4, gzip, lz4, "-p", "-o", "csv", "--columns", "partition,offset,key"]);
-        assert_eq!(code, Exit::Done);
-        let partitions: Vec<&str> = out.lines().map(|line| line.split(',').next().unwrap()).collect();
-        assert_eq!(partitions[0], "PARTITION");
-        let mut runs = partitions[1..].to_vec();
-        runs.dedup();
-        assert_eq!(runs, ["lz4-0", "gzip-0", "lz4-0"], "{out}");
-    }
-
-    #[test]
-    fn directories_are_one_table_and_a_summary_tells_of_transactions() {
-        let (_, out, _) =
-            dumped(&["../../tests/golden/dump-log/lz4-0", "../../tests/golden/dump-log/gzip-0", "-o", "csv"]);
-        let firsts: Vec<&str> = out.lines().map(|line| line.split(',').next().unwrap()).collect();
-        assert_eq!(firsts, ["PARTITION", "lz4-0", "gzip-0"]);
-        let (_, out, _) = dumped(&["../../tests/golden/dump-log/txn-0", "--summary", "transactions", "-o", "json"]);
-        let document: serde_json::Value = serde_json::from_str(&out).unwrap();
-        assert_eq!(document["kind"], "transactions");
-        assert_eq!(document["data"][0]["partition"], "txn-0");
-        assert!(document["data"].as_array().unwrap().iter().any(|t| t["state"] == "committed"), "{out}");
-    }
-
-    #[test]
-    fn indexes_are_made_anew_unless_a_broker_has_the_directory() {
-        let data = tempfile::tempdir().unwrap();
-        let partition = data.path().join("txn-0");
-        std::fs::create_dir(&partition).unwrap();
-        std::fs::write(data.path().join("meta.properties"), "").unwrap();
-        for file in ["00000000000000000000.log", "00000000000000000000.index", "00000000000000000000.timeindex"] {
-            std::fs::copy(Path::new("../../tests/golden/dump-log/txn-0").join(file), partition.join(file)).unwrap();
-        }
-        let times = partition.join("00000000000000000000.timeindex");
-        let before = std::fs::read(&times).unwrap();
-        std::fs::remove_file(&times).unwrap();
-        let words = [partition.to_str().unwrap(), "--rebuild-indexes"];
-        let (_, out, err) = dumped(&[&words[..], &["--dry-run"]].concat());
-        assert!(out.contains("missing") && err.contains("Nothing was changed") && !times.exists(), "{out}{err}");
-        let (_, out, err) = dumped(&words);
-        assert!(out.contains("rebuilt") && err.starts_with("made "), "{out}{err}");
-        assert_eq!(std::fs::read(&times).unwrap(), before);
-        let lock = logbus_log::files::DirLock::try_acquire(data.path()).unwrap();
-        let cli = Cli::try_parse_from(["dump-log"].iter().chain(&words)).unwrap();
-        let refused =
-            cli.dump.dump(&cli.dump.paths, &Filter::default(), &Progress::none(), &mut Vec::new(), &mut Vec::new());
-        assert!(refused.unwrap_err().to_string().contains("is locked by a broker"));
-        drop(lock);
-    }
-}
+mod tests;

@@ -1,15 +1,18 @@
 //! A member of a share group that reads and acknowledges.
 
+mod config;
+
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::{Duration, Instant};
 
 use tokio::task::JoinSet;
 
+pub use self::config::ShareConfig;
 use super::member::ShareMember;
 use super::records::ShareRecords;
 use super::session::{Acknowledge, Session, Tip, Turn, Verdicts, runs};
 use crate::routing::is_leadership;
-use crate::{At, ClientError, Cluster, Properties, Result, Target, Topics};
+use crate::{At, ClientError, Cluster, Result, Target, Topics};
 use logbus_model::{ErrorCode, Uuid};
 use logbus_wire::messages::share_acknowledge::{
     AcknowledgePartition, AcknowledgeTopic, AcknowledgementBatch as ToldBatch, ShareAcknowledgeRequest,
@@ -18,54 +21,6 @@ use logbus_wire::messages::share_fetch::{
     AcknowledgementBatch, FetchPartition, FetchTopic, ForgottenTopic, PartitionData, ShareFetchRequest,
     ShareFetchResponse,
 };
-
-/// How a share consumer reads.
-#[derive(Clone, Debug)]
-pub struct ShareConfig {
-    /// `group.id`.
-    pub group: String,
-    /// `client.rack`.
-    pub rack: Option<String>,
-    /// `fetch.min.bytes`.
-    pub min_bytes: i32,
-    /// `fetch.max.bytes`.
-    pub max_bytes: i32,
-    /// `fetch.max.wait.ms`.
-    pub max_wait: Duration,
-    /// `max.poll.records`: a leader hands out about so many at a time, whole batches of the log.
-    pub max_records: i32,
-    /// Whether what was read is accepted unless something else is said of it (`share.acknowledgement.mode`).
-    pub implicit: bool,
-    /// Whether never more than `max_records` are handed out (`share.acquire.mode=record_limit`).
-    pub strict_limit: bool,
-}
-
-impl ShareConfig {
-    /// Takes what the properties say, with the Java share consumer's defaults.
-    ///
-    /// # Errors
-    /// [`ClientError::Config`] when there is no group, or for a value that is not of its type.
-    pub fn from_properties(properties: &Properties) -> Result<ShareConfig> {
-        let text = |key: &str| properties.get(key).filter(|text| !text.is_empty());
-        let group = text("group.id").ok_or_else(|| ClientError::Config("group.id is not set".into()))?;
-        let choice = |key: &str, first: &str, second: &str| match text(key) {
-            None => Ok(true),
-            Some(word) if word.eq_ignore_ascii_case(first) => Ok(true),
-            Some(word) if word.eq_ignore_ascii_case(second) => Ok(false),
-            Some(word) => Err(ClientError::Config(format!("{key}={word} is neither {first} nor {second}"))),
-        };
-        Ok(ShareConfig {
-            group: group.to_owned(),
-            rack: text("client.rack").map(str::to_owned),
-            min_bytes: properties.number("fetch.min.bytes")?.unwrap_or(1),
-            max_bytes: properties.number("fetch.max.bytes")?.unwrap_or(50 << 20),
-            max_wait: properties.millis("fetch.max.wait.ms")?.unwrap_or(Duration::from_millis(500)),
-            max_records: properties.number("max.poll.records")?.unwrap_or(500),
-            implicit: choice("share.acknowledgement.mode", "implicit", "explicit")?,
-            strict_limit: !choice("share.acquire.mode", "batch_optimized", "record_limit")?,
-        })
-    }
-}
 
 /// What a leader said to the verdicts on one partition.
 #[derive(Clone, Debug)]
@@ -132,9 +87,6 @@ impl ShareConsumer {
 
     /// Waits up to `timeout` for records. An empty answer means that none came in time. What the last poll gave is
     /// accepted by this, unless acknowledgements are explicit.
-    ///
-    /// # Errors
-    /// [`ClientError`] when reading cannot go on.
     pub async fn poll(&mut self, timeout: Duration) -> Result<Vec<ShareRecords>> {
         let deadline = Instant::now().checked_add(timeout);
         self.accept_what_is_left();
@@ -193,9 +145,6 @@ impl ShareConsumer {
     }
 
     /// Tells the leaders all verdicts and waits for their answers, which [`ShareConsumer::take_acknowledged`] gives.
-    ///
-    /// # Errors
-    /// [`ClientError`] when reading cannot go on.
     pub async fn commit(&mut self) -> Result<()> {
         self.accept_what_is_left();
         self.drain().await?;
@@ -511,70 +460,4 @@ impl ShareConsumer {
 }
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::ClientConfig;
-    use logbus_wire::batch::{BatchBuilder, BuilderOptions, RecordToWrite};
-    use logbus_wire::messages::share_fetch::{AcquiredRecords, ShareFetchableTopicResponse};
-
-    const T: Uuid = Uuid(7);
-
-    fn consumer(implicit: bool) -> ShareConsumer {
-        let mut properties = Properties::default();
-        properties.set("group.id", "g");
-        properties.set("share.acknowledgement.mode", if implicit { "implicit" } else { "explicit" });
-        let config = ShareConfig::from_properties(&properties).unwrap();
-        let cluster = Cluster::new(ClientConfig::new(vec!["127.0.0.1:1".into()]));
-        let mut consumer = ShareConsumer::subscribe(cluster, config, vec!["t".into()]);
-        consumer.names.insert(T, "t".into());
-        consumer
-    }
-
-    /// Two records at 0 and 1, and a gap at 2.
-    fn answer() -> ShareFetchResponse {
-        let mut builder = BatchBuilder::new(BuilderOptions::default());
-        for _ in 0..2 {
-            builder.append(&RecordToWrite { value: Some(b"v"), ..Default::default() });
-        }
-        let p = PartitionData {
-            records: builder.build().unwrap().into(),
-            acquired_records: vec![AcquiredRecords { first_offset: 0, last_offset: 2, delivery_count: 1 }],
-            ..PartitionData::default()
-        };
-        let topic = ShareFetchableTopicResponse { topic_id: T, partitions: vec![p] };
-        ShareFetchResponse { responses: vec![topic], ..Default::default() }
-    }
-
-    #[test]
-    fn what_is_not_spoken_of_is_accepted_at_the_next_poll_and_gaps_are_named() {
-        let mut consumer = consumer(true);
-        consumer.take_answer((1, BTreeMap::new(), Ok(answer()))).unwrap();
-        assert_eq!(consumer.take_ready().unwrap().len(), 1);
-        assert!(consumer.acknowledge("t", 0, 1, Acknowledge::Reject));
-        assert!(!consumer.acknowledge("t", 0, 1, Acknowledge::Accept), "it was said already");
-        consumer.accept_what_is_left();
-        let verdicts = &consumer.sessions[&1].verdicts[&(T, 0)];
-        let expected = [(0, Acknowledge::Accept), (1, Acknowledge::Reject), (2, Acknowledge::Gap)];
-        assert_eq!(*verdicts, Verdicts::from(expected));
-    }
-
-    #[test]
-    fn nothing_is_accepted_by_itself_when_acknowledgements_are_explicit() {
-        let mut consumer = consumer(false);
-        consumer.take_answer((1, BTreeMap::new(), Ok(answer()))).unwrap();
-        consumer.take_ready().unwrap();
-        consumer.accept_what_is_left();
-        assert_eq!(consumer.sessions[&1].verdicts[&(T, 0)], Verdicts::from([(2, Acknowledge::Gap)]));
-    }
-
-    #[test]
-    fn a_lost_session_tells_of_every_verdict_that_nobody_heard() {
-        let mut consumer = consumer(true);
-        let told = BTreeMap::from([((T, 0), Verdicts::from([(4, Acknowledge::Accept)]))]);
-        let lost = ShareFetchResponse { error_code: ErrorCode::ShareSessionNotFound.code(), ..Default::default() };
-        consumer.take_answer((1, told, Ok(lost))).unwrap();
-        let told = consumer.take_acknowledged();
-        assert_eq!((told[0].topic.as_str(), told[0].offsets.as_slice()), ("t", &[4][..]));
-        assert_eq!(told[0].error.as_ref().unwrap().0, ErrorCode::ShareSessionNotFound);
-    }
-}
+mod tests;

@@ -80,9 +80,6 @@ impl TokenRules {
     }
 
     /// Judges a token.
-    ///
-    /// # Errors
-    /// Why it is refused.
     pub fn check(&self, token: &str, keys: &KeySet, now: TimestampMs) -> Result<Bearer, Refusal> {
         let jwt = Jwt::parse(token).map_err(|error| match error {
             Unreadable::Parts => error.to_string(),

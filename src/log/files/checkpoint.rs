@@ -49,9 +49,6 @@ fn number<T: std::str::FromStr>(text: &str) -> Result<T, String> {
 }
 
 /// Parses `<topic> <partition> <offset>` lines.
-///
-/// # Errors
-/// What is wrong, in words.
 pub fn parse_offsets(text: &str) -> Result<BTreeMap<TopicPartition, Offset>, String> {
     let mut offsets = BTreeMap::new();
     for [topic, partition, offset] in entries(text)? {
@@ -88,9 +85,6 @@ pub fn write_offsets(path: &Path, offsets: &BTreeMap<TopicPartition, Offset>) ->
 }
 
 /// Parses `<epoch> <start offset>` lines.
-///
-/// # Errors
-/// What is wrong, in words.
 pub fn parse_leader_epochs(text: &str) -> Result<Vec<(LeaderEpoch, Offset)>, String> {
     entries(text)?.into_iter().map(|[epoch, start]| Ok((LeaderEpoch(number(epoch)?), Offset(number(start)?)))).collect()
 }

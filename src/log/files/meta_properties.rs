@@ -47,9 +47,6 @@ impl MetaProperties {
     }
 
     /// Parses the text of a version 1 file.
-    ///
-    /// # Errors
-    /// What is wrong, in words.
     pub fn parse(text: &str) -> Result<MetaProperties, String> {
         let (mut version, mut cluster_id, mut node_id, mut directory_id) = (None, None, None, None);
         let mut other = Vec::new();

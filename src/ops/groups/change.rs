@@ -47,9 +47,6 @@ pub async fn delete_offsets(cluster: &Cluster, group: &str, partitions: &[At]) -
 }
 
 /// What a group's coordinator would say to [`delete`] as things stand.
-///
-/// # Errors
-/// The refusal.
 pub fn may_delete(group: &DescribedGroup) -> Result<(), Refusal> {
     match group.state.as_str() {
         "Empty" => Ok(()),

@@ -78,9 +78,6 @@ impl DescribedGroup {
 }
 
 /// Describes several groups, each with its own answer.
-///
-/// # Errors
-/// [`crate::OpsError`] when the cluster cannot be asked at all.
 pub async fn describe(
     cluster: &Cluster,
     groups: &[String],
@@ -113,9 +110,6 @@ pub async fn describe_one(cluster: &Cluster, group: &str) -> Result<DescribedGro
 
 /// Describes several groups of any type, each with its own answer: a coordinator that is not reached takes no other group
 /// with it.
-///
-/// # Errors
-/// [`crate::OpsError`] when the cluster cannot be asked at all.
 pub async fn describe_any(
     cluster: &Cluster,
     groups: &[String],
@@ -170,9 +164,6 @@ fn flatten(assignment: Assignment) -> Vec<At> {
 
 /// Describes groups that were listed, many in one request to each coordinator, each with its own answer. One that is gone
 /// meanwhile is left out.
-///
-/// # Errors
-/// [`crate::OpsError`] when the cluster cannot be asked at all.
 pub async fn describe_listed(
     cluster: &Cluster,
     listed: &[ListedGroup],

@@ -28,9 +28,6 @@ pub struct ListedGroup {
 
 /// Asks every broker for the groups that it coordinates, filtered by state and type where given. The second list has
 /// brokers that did not answer, so that the first is not taken for all.
-///
-/// # Errors
-/// [`crate::OpsError`] when the cluster cannot be asked at all.
 pub async fn list(
     cluster: &Cluster,
     states: &[String],

@@ -287,9 +287,6 @@ pub fn is_internal_topic(topic: &str, application: &str) -> bool {
 }
 
 /// What a group has committed of the topics that its topology reads; only of those from outside when `input_only`.
-///
-/// # Errors
-/// [`OpsError`] when the cluster cannot be asked.
 pub async fn committed(cluster: &Cluster, group: &StreamsGroup, input_only: bool) -> Result<BTreeMap<At, (i64, i32)>> {
     let mut topics = group.source_topics();
     if !input_only {

@@ -47,9 +47,6 @@ async fn look_up(cluster: &Cluster, partitions: &[At], at: OffsetAt) -> Result<B
 }
 
 /// The ends of partitions.
-///
-/// # Errors
-/// [`crate::OpsError`] when one of them cannot be had.
 pub async fn ends(cluster: &Cluster, partitions: &[At]) -> Result<Ends> {
     let starts = look_up(cluster, partitions, OffsetAt::Earliest).await?;
     let mut ends = look_up(cluster, partitions, OffsetAt::Latest).await?;
@@ -57,9 +54,6 @@ pub async fn ends(cluster: &Cluster, partitions: &[At]) -> Result<Ends> {
 }
 
 /// The first records at or after a time; `None` where there is none.
-///
-/// # Errors
-/// [`crate::OpsError`] when one of them cannot be had.
 pub async fn at_time(cluster: &Cluster, partitions: &[At], time: TimestampMs) -> Result<BTreeMap<At, Option<i64>>> {
     let found = look_up(cluster, partitions, OffsetAt::Time(time)).await?;
     Ok(found.into_iter().map(|(at, offset)| (at, Some(offset).filter(|&offset| offset >= 0))).collect())

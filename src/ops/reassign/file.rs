@@ -189,9 +189,6 @@ pub fn format(replicas: &BTreeMap<At, Vec<i32>>, log_dirs: &LogDirs) -> String {
 
 /// Writes the way back, with the limits that stand before a throttled move, and makes sure that it is on disk. A file
 /// that is there already is not overwritten: it may be the only way back from an earlier move.
-///
-/// # Errors
-/// The file system's.
 pub fn save(path: &Path, replicas: &BTreeMap<At, Vec<i32>>, standing: Option<&PriorThrottles>) -> std::io::Result<()> {
     let mut text = format(replicas, &LogDirs::new());
     if let Some(standing) = standing {

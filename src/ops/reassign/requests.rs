@@ -127,9 +127,6 @@ pub async fn on_disk(cluster: &Cluster, replicas: &BTreeSet<(At, i32)>) -> Resul
 }
 
 /// Asks brokers to move replicas between their directories; what each said, success included.
-///
-/// # Errors
-/// [`crate::OpsError`] when a broker cannot be asked.
 pub async fn alter_log_dirs(cluster: &Cluster, wanted: &LogDirs) -> Result<BTreeMap<(At, i32), ErrorCode>> {
     let mut answers = BTreeMap::new();
     let brokers: BTreeSet<i32> = wanted.keys().map(|(_, id)| *id).collect();
@@ -154,9 +151,6 @@ pub async fn alter_log_dirs(cluster: &Cluster, wanted: &LogDirs) -> Result<BTree
 }
 
 /// What [`alter_log_dirs`] would be told, as far as the directories of the brokers say; changes nothing.
-///
-/// # Errors
-/// [`crate::OpsError`] when a broker cannot be asked.
 pub async fn try_log_dirs(cluster: &Cluster, wanted: &LogDirs) -> Result<BTreeMap<(At, i32), ErrorCode>> {
     let brokers: BTreeSet<i32> = wanted.keys().map(|(_, id)| *id).collect();
     let mut answers = BTreeMap::new();

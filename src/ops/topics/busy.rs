@@ -45,9 +45,6 @@ pub struct Back {
 }
 
 /// Those of some topics to which records come. What single partitions do not tell is no reason not to delete.
-///
-/// # Errors
-/// [`crate::OpsError`] when the cluster cannot be asked at all.
 pub async fn busy(cluster: &Cluster, names: &[String]) -> Result<Vec<BusyTopic>> {
     let metadata = cluster.metadata(Topics::Named(names)).await?;
     let led =

@@ -208,9 +208,6 @@ impl History {
     }
 
     /// Writes the file.
-    ///
-    /// # Errors
-    /// What the writer says.
     pub fn write(&self, out: &mut impl Write) -> io::Result<()> {
         let Setup { idempotent, isolation } = self.setup;
         let setup = Line::History { version: VERSION, idempotent, isolation };

@@ -61,17 +61,11 @@ impl Keyed for GroupOffset {
 }
 
 /// Writes a list as an object.
-///
-/// # Errors
-/// Those of the writer.
 pub fn serialize<T: Keyed + Serialize, S: Serializer>(list: &[T], out: S) -> Result<S::Ok, S::Error> {
     out.collect_map(list.iter().map(|item| (item.key(), item)))
 }
 
 /// Reads it back, in order.
-///
-/// # Errors
-/// What does not fit.
 pub fn deserialize<'de, T: Keyed + Deserialize<'de>, D: Deserializer<'de>>(from: D) -> Result<Vec<T>, D::Error> {
     let mut list: Vec<T> = BTreeMap::<String, T>::deserialize(from)?.into_values().collect();
     sort(&mut list);

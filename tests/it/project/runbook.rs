@@ -4,6 +4,9 @@
 //! The tools run through links of Kafka's names, with and without `.sh`, on a PATH of the test's own; only the address
 //! of the cluster is another one. Both clusters have one node, so that a replication factor of 3 is refused.
 
+mod administration;
+mod site;
+
 use std::collections::BTreeMap;
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -12,115 +15,12 @@ use std::sync::{Arc, Mutex};
 
 use serde_json::Value;
 
+use self::administration::{
+    format_storage, kafka_broker_api_versions, kafka_configs, kafka_metadata, kafka_storage, zookeeper_shell,
+};
+use self::site::{Running, Site};
 use crate::support::apache_kafka::{self, ApacheKafka};
 use crate::support::harness::{Broker, Ran, collect, feed, logbus_bin, ran, wait_for_exit, wait_until, whole};
-
-/// A cluster, and a shell beside it.
-struct Site {
-    bootstrap: String,
-    data: PathBuf,
-    directory: tempfile::TempDir,
-}
-
-impl Site {
-    fn new(bootstrap: String, data: PathBuf) -> Site {
-        let directory = tempfile::tempdir().unwrap();
-        let links = directory.path().join("bin");
-        fs::create_dir(&links).unwrap();
-        std::os::unix::fs::symlink(logbus_bin(), links.join("logbus")).unwrap();
-        for tool in logbus::cli::kafka::names() {
-            for name in [tool.to_owned(), format!("{tool}.sh")] {
-                std::os::unix::fs::symlink(logbus_bin(), links.join(name)).unwrap();
-            }
-        }
-        Site { bootstrap, data, directory }
-    }
-
-    /// The line as a shell would run it, with this cluster's address and directory for those of the documents.
-    fn shell(&self, line: &str) -> Command {
-        let line = line.replace("localhost:9092", &self.bootstrap).replace('…', &self.data.display().to_string());
-        let path = std::env::var("PATH").unwrap_or_default();
-        let mut command = Command::new("sh");
-        command.arg("-c").arg(format!("exec {line}")).current_dir(self.directory.path());
-        command.env("PATH", format!("{}:{path}", self.directory.path().join("bin").display()));
-        command.env("LOGBUS_BOOTSTRAP_SERVER", &self.bootstrap);
-        command
-    }
-
-    fn run(&self, line: &str) -> Ran {
-        ran(self.shell(line).stdin(Stdio::null()).output().unwrap())
-    }
-
-    /// Runs a line that must go well, and gives what it says.
-    fn done(&self, line: &str) -> Ran {
-        let ran = self.run(line);
-        assert_eq!(ran.code, 0, "{line}\n{}{}", ran.out, ran.err);
-        ran
-    }
-
-    fn feed(&self, line: &str, input: &str) -> Ran {
-        feed(&mut self.shell(line), input)
-    }
-
-    fn json(&self, line: &str) -> Value {
-        let document: Value = serde_json::from_str(&self.done(&format!("{line} -o json")).out).unwrap();
-        document["data"].clone()
-    }
-
-    /// Every record of a topic, as `logbus consume` has it in JSON.
-    fn records(&self, topic: &str) -> Vec<Value> {
-        let read = self.done(&format!("logbus consume {topic} --from-beginning --until end -f json --quiet"));
-        read.out.lines().map(|line| serde_json::from_str(line).unwrap()).collect()
-    }
-
-    /// The first segment of the lowest partition that has records.
-    fn segment(&self, topic: &str) -> PathBuf {
-        let files = (0..6).map(|p| self.data.join(format!("{topic}-{p}/00000000000000000000.log")));
-        let mut written = files.filter(|file| fs::metadata(file).is_ok_and(|meta| meta.len() > 0));
-        written.next().unwrap_or_else(|| panic!("no partition of {topic} has records"))
-    }
-}
-
-/// A tool that runs until it is told to stop.
-struct Running {
-    child: Child,
-    out: Arc<Mutex<String>>,
-    err: Arc<Mutex<String>>,
-}
-
-impl Running {
-    fn start(mut command: Command) -> Running {
-        let mut child = command.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
-        let out = collect(child.stdout.take().unwrap());
-        let err = collect(child.stderr.take().unwrap());
-        Running { child, out, err }
-    }
-
-    fn lines(&self) -> Vec<String> {
-        self.out.lock().unwrap().lines().map(str::to_owned).collect()
-    }
-
-    fn wait_for_lines(&self, count: usize) -> Vec<String> {
-        let came = wait_until(|| self.lines().len() >= count);
-        assert!(came, "{count} lines awaited, came:\n{}{}", self.out.lock().unwrap(), self.err.lock().unwrap());
-        self.lines()
-    }
-
-    /// Ctrl-C.
-    fn interrupt(mut self) -> (Option<i32>, String) {
-        let pid = rustix::process::Pid::from_raw(self.child.id().cast_signed()).unwrap();
-        rustix::process::kill_process(pid, rustix::process::Signal::INT).unwrap();
-        let status = wait_for_exit(&mut self.child).expect("Ctrl-C ends it");
-        (status.code(), whole(&self.err))
-    }
-}
-
-impl Drop for Running {
-    fn drop(&mut self) {
-        let _ = self.child.kill();
-        let _ = self.child.wait();
-    }
-}
 
 #[test]
 fn every_row_holds_against_logbus() {
@@ -448,143 +348,4 @@ fn check_reset(rows: &[Vec<String>], expected: impl Fn(&str) -> i64) {
         assert_eq!((row[0].as_str(), row[1].as_str()), ("click-analytics", "clicks"));
         assert_eq!(row[3], expected(&row[2]).to_string(), "{rows:?}");
     }
-}
-
-/// Rows 13 and 14: settings of a topic and of a broker, the rate of replication in the form that Kafka takes.
-fn kafka_configs(site: &Site) {
-    let configs = "kafka-configs.sh --bootstrap-server localhost:9092";
-    let topic = format!("{configs} --alter --entity-type topics --entity-name clicks");
-    let set = site.done(&format!("{topic} --add-config min.insync.replicas=2")).out;
-    assert_eq!(set, "Completed updating config for topic clicks.\n");
-    let described = site.done(&format!("{configs} --describe --entity-type topics --entity-name clicks")).out;
-    assert!(described.starts_with("Dynamic configs for topic clicks are:\n"), "{described}");
-    assert!(
-        described.contains(
-            "\n  min.insync.replicas=2 sensitive=false synonyms={DYNAMIC_TOPIC_CONFIG:min.insync.replicas=2, "
-        ),
-        "{described}"
-    );
-    site.done(&format!("{topic} --delete-config min.insync.replicas"));
-
-    let alone = site.run("kafka-configs --alter --add-config replica.throttle.rate=50000000");
-    assert_eq!(alone.code, 1, "the documents' shorthand names no cluster");
-    let broker = format!("{configs} --alter --entity-type brokers --entity-name 1");
-    let rates = "leader.replication.throttled.rate=50000000,follower.replication.throttled.rate=50000000";
-    assert_eq!(site.done(&format!("{broker} --add-config {rates}")).out, "Completed updating config for broker 1.\n");
-    let replicas = "leader.replication.throttled.replicas=*,follower.replication.throttled.replicas=*";
-    site.done(&format!("{topic} --add-config '{replicas}'"));
-    let limits = site.json("logbus brokers throttle");
-    assert_eq!(limits["brokers"]["1"], 50_000_000);
-    assert!(limits["whole_topics"].as_array().unwrap().contains(&Value::from("clicks")), "{limits}");
-    site.done(&format!(
-        "{broker} --delete-config leader.replication.throttled.rate,follower.replication.throttled.rate"
-    ));
-    site.done(&format!(
-        "{topic} --delete-config leader.replication.throttled.replicas,follower.replication.throttled.replicas"
-    ));
-    let cleared = site.json("logbus brokers throttle");
-    assert_eq!((&cleared["brokers"], &cleared["whole_topics"]), (&serde_json::json!({}), &serde_json::json!([])));
-}
-
-/// Row 19 under Kafka's own name.
-fn kafka_broker_api_versions(site: &Site) {
-    let versions = site.done("kafka-broker-api-versions.sh --bootstrap-server localhost:9092").out;
-    let head = format!("{} (id: 1 rack: null isFenced: false) -> (\n", site.bootstrap);
-    assert!(versions.starts_with(&head), "{versions}");
-    assert!(versions.contains("\n\tProduce(0): 0 to 13 [usable: 13],\n") && versions.ends_with("\n)\n"), "{versions}");
-}
-
-/// Row 17 under Kafka's own name.
-fn kafka_storage(site: &Site) {
-    let id = site.done("kafka-storage.sh random-uuid").out;
-    assert_eq!(id.trim().len(), 22, "{id}");
-    let data = site.directory.path().join("formatted-by-kafka-storage");
-    let text = format!(
-        "process.roles=broker,controller\nnode.id=1\nlog.dirs={}\nlisteners=PLAINTEXT://:9092,CONTROLLER://:9093\n\
-         controller.listener.names=CONTROLLER\ncontroller.quorum.voters=1@localhost:9093\n",
-        data.display()
-    );
-    fs::write(site.directory.path().join("kafka-storage.properties"), text).unwrap();
-    let line = format!("kafka-storage.sh format --config kafka-storage.properties --cluster-id {id}");
-    let formatted = site.done(&line).out;
-    let told = format!("\nFormatting metadata directory {} with metadata.version 4.4-IV2.\n", data.display());
-    assert!(formatted.ends_with(&told), "{formatted}");
-    let again = site.run(&line);
-    assert_eq!(again.code, 1);
-    assert!(
-        again.err.contains(" is already formatted. Use --ignore-formatted to ignore this directory"),
-        "{}",
-        again.err
-    );
-}
-
-/// Row 18: the state that the metadata log comes to, under both names of the tool.
-fn kafka_metadata(site: &Site) {
-    let file = "--snapshot …/__cluster_metadata-0/00000000000000000000.log";
-    for tool in ["kafka-metadata.sh", "kafka-metadata-shell"] {
-        assert_eq!(site.done(&format!("{tool} {file} ls /")).out, "image\nlocal\n");
-        let names = site.done(&format!("{tool} {file} ls /image/topics/byName")).out;
-        assert!(names.lines().any(|name| name == "clicks"), "{names}");
-        let partition = site.done(&format!("{tool} {file} cat /image/topics/byName/clicks/5")).out;
-        assert!(partition.starts_with("PartitionRegistration(replicas=[1], directories=["), "{partition}");
-        let found = site.done(&format!("{tool} {file} find /image/cluster")).out;
-        assert!(found.starts_with("/image/cluster\n/image/cluster/brokers\n/image/cluster/brokers/1\n"), "{found}");
-        let tree = site.done(&format!("{tool} {file} tree /image/topics/byName")).out;
-        assert!(tree.contains("clicks:\n  0:\n    PartitionRegistration("), "{tree}");
-    }
-    let talk = site.feed(&format!("kafka-metadata-shell.sh {file}"), "cd /image/topics\npwd\nls\nexit\n");
-    let expected = "Loading...\nStarting...\n[ Kafka Metadata Shell ]\n>> >> /image/topics\n>> byId\nbyName\n>> ";
-    assert_eq!((talk.code, talk.out.as_str()), (0, expected), "{}", talk.err);
-}
-
-/// Row 20: the JSON that ZooKeeper held.
-fn zookeeper_shell(site: &Site) {
-    let shell = |words: &str| {
-        let said = site.done(&format!("zookeeper-shell.sh localhost:9092 {words}")).out;
-        assert!(said.starts_with("Connecting to "), "{said}");
-        said.lines().last().unwrap_or_default().to_owned()
-    };
-    assert_eq!(shell("ls /brokers/ids"), "[1]");
-    let broker: Value = serde_json::from_str(&shell("get /brokers/ids/1")).unwrap();
-    let (host, port) = site.bootstrap.rsplit_once(':').unwrap();
-    assert_eq!((broker["host"].as_str(), broker["port"].to_string().as_str()), (Some(host), port));
-    assert_eq!(broker["endpoints"][0], format!("PLAINTEXT://{}", site.bootstrap));
-    assert_eq!(broker["listener_security_protocol_map"]["PLAINTEXT"], "PLAINTEXT");
-    let state: Value = serde_json::from_str(&shell("get /brokers/topics/clicks/partitions/0/state")).unwrap();
-    assert_eq!((&state["leader"], &state["isr"]), (&Value::from(1), &serde_json::json!([1])));
-    let controller: Value = serde_json::from_str(&shell("get /controller")).unwrap();
-    assert_eq!(controller["brokerid"], 1);
-    let missing = site.run("zookeeper-shell.sh localhost:9092 get /brokers/ids/9");
-    assert_eq!((missing.code, missing.err.as_str()), (1, "Node does not exist: /brokers/ids/9\n"));
-}
-
-/// Row 17, with the `server.properties` that Apache Kafka 4.4 ships.
-fn format_storage(site: &Site) {
-    let id = site.done("logbus storage random-uuid").out;
-    assert_eq!(id.trim().len(), 22, "{id}");
-    let data = site.directory.path().join("kraft-combined-logs");
-    let text = format!(
-        "# as Apache Kafka ships it, but for log.dirs\n\
-         process.roles=broker,controller\nnode.id=1\ncontroller.quorum.bootstrap.servers=localhost:9093\n\
-         listeners=PLAINTEXT://:9092,CONTROLLER://:9093\ninter.broker.listener.name=PLAINTEXT\n\
-         advertised.listeners=PLAINTEXT://localhost:9092,CONTROLLER://localhost:9093\n\
-         controller.listener.names=CONTROLLER\n\
-         listener.security.protocol.map=CONTROLLER:PLAINTEXT,PLAINTEXT:PLAINTEXT,SSL:SSL,SASL_PLAINTEXT:SASL_PLAINTEXT,SASL_SSL:SASL_SSL\n\
-         num.network.threads=3\nnum.io.threads=8\nsocket.send.buffer.bytes=102400\nsocket.receive.buffer.bytes=102400\n\
-         socket.request.max.bytes=104857600\nlog.dirs={}\nnum.partitions=1\nnum.recovery.threads.per.data.dir=1\n\
-         offsets.topic.replication.factor=1\nshare.coordinator.state.topic.replication.factor=1\n\
-         share.coordinator.state.topic.min.isr=1\ntransaction.state.log.replication.factor=1\n\
-         transaction.state.log.min.isr=1\nlog.retention.hours=168\nlog.segment.bytes=1073741824\n\
-         log.retention.check.interval.ms=300000\n",
-        data.display()
-    );
-    fs::write(site.directory.path().join("server.properties"), text).unwrap();
-    let formatted = site.done(&format!("logbus storage format --config server.properties --cluster-id {id}"));
-    assert!(formatted.out.starts_with(&format!("formatted {} for node 1", data.display())), "{}", formatted.out);
-    let meta = fs::read_to_string(data.join("meta.properties")).unwrap();
-    assert!(meta.contains(&format!("cluster.id={id}")) && meta.contains("node.id=1\n"), "{meta}");
-    let again = site.run(&format!("logbus storage format --config server.properties --cluster-id {id}"));
-    assert_eq!(again.code, 1, "{}{}", again.out, again.err);
-    assert!(again.err.contains("\nhint: --ignore-formatted"), "{}", again.err);
-    fs::remove_dir_all(data).unwrap();
 }

@@ -13,7 +13,7 @@ use super::*;
 use logbus_config::BrokerConfig;
 use logbus_log::storage::{FormatRequest, format_storage};
 use logbus_state::controller::{ConfigEdit, ConfigOp};
-use logbus_state::metadata::{ConfigResource, RecoveryState, SUPPORTED_FEATURES, bootstrap_records};
+use logbus_state::metadata::{ConfigResource, MetadataImage, RecoveryState, SUPPORTED_FEATURES, bootstrap_records};
 use logbus_wire::messages::broker_registration::{Feature, Listener};
 use logbus_wire::messages::create_topics::{CreatableTopic, CreateTopicsRequest};
 use logbus_wire::messages::elect_leaders::{ElectLeadersRequest, TopicPartitions};
@@ -22,6 +22,9 @@ use logbus_wire::messages::unregister_broker::UnregisterBrokerRequest;
 use logbus_wire::messages::unregister_controller::UnregisterControllerRequest;
 use logbus_wire::messages::update_features::{FeatureUpdateKey, UpdateFeaturesRequest};
 use logbus_wire::records::metadata::TopicRecord;
+
+/// Looks, milliseconds apart, before a test gives up: minutes, which only one that hangs waits for.
+const POLLS: i32 = 20_000;
 
 const CLUSTER: &str = "MkU3OEVBNTcwNTJENDM2Qg";
 
@@ -282,7 +285,7 @@ async fn a_broker_that_its_controllers_node_is_no_more_is_fenced() {
 
     let (controller, metadata) = start_controller(dir.path(), 200).await;
     let is_fenced = || metadata.image().broker(BrokerId(1)).is_some_and(|broker| broker.fenced);
-    for _ in 0..500 {
+    for _ in 0..POLLS {
         if is_fenced() {
             break;
         }

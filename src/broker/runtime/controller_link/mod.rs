@@ -24,7 +24,7 @@ use super::controller::{Answered, Controller};
 use super::origin::Origin;
 use super::peers::security::Toward;
 use super::quorum::{Leadership, Quorum};
-use logbus_client::{ClientConfig, ClientError, Connection};
+use logbus_client::{ClientConfig, ClientError, Connection, Work};
 use logbus_model::{BrokerId, ErrorCode, Offset};
 use logbus_state::controller::{Absence, Refusal};
 use logbus_wire::schema::Request;
@@ -134,14 +134,16 @@ impl ControllerLink {
         }
     }
 
-    async fn connection(&self, address: &str) -> Result<Connection, ClientError> {
-        let mut slot = self.inner.connection.lock().await;
-        if let Some(connection) = slot.as_ref().filter(|c| !c.is_closed() && c.address() == address) {
-            return Ok(connection.clone());
-        }
-        let connection = Connection::open(address, &self.inner.client).await?;
-        *slot = Some(connection.clone());
-        Ok(connection)
+    fn connection<'a>(&'a self, address: &'a str) -> Work<'a, Result<Connection, ClientError>> {
+        Box::pin(async move {
+            let mut slot = self.inner.connection.lock().await;
+            if let Some(connection) = slot.as_ref().filter(|c| !c.is_closed() && c.address() == address) {
+                return Ok(connection.clone());
+            }
+            let connection = Connection::open(address, &self.inner.client).await?;
+            *slot = Some(connection.clone());
+            Ok(connection)
+        })
     }
 
     /// Has a request decided: `here` by this process' controller, else at the one that leads. `code` is the error that
@@ -180,14 +182,25 @@ impl ControllerLink {
                 },
                 Seat::Nowhere => self.nobody(),
             };
-            let now = Instant::now();
-            if now >= deadline {
-                return Err(self.undecided(manner, refusal));
-            }
-            tokio::select! {
-                changed = leadership.changed() => if changed.is_err() { return Err(refusal) },
-                () = tokio::time::sleep_until(deadline.min(now + PAUSE)) => {}
-            }
+            self.pause(manner, deadline, &mut leadership, refusal).await?;
+        }
+    }
+
+    /// Waits until it is worth asking again, or gives up with the last refusal.
+    async fn pause(
+        &self,
+        manner: Manner<'_>,
+        deadline: Instant,
+        leadership: &mut watch::Receiver<Leadership>,
+        refusal: Refusal,
+    ) -> Result<(), Refusal> {
+        let now = Instant::now();
+        if now >= deadline {
+            return Err(self.undecided(manner, refusal));
+        }
+        tokio::select! {
+            changed = leadership.changed() => changed.map_err(|_| refusal),
+            () = tokio::time::sleep_until(deadline.min(now + PAUSE)) => Ok(()),
         }
     }
 
@@ -198,8 +211,17 @@ impl ControllerLink {
         id: BrokerId,
         answer: impl Future<Output = Result<A, Refusal>>,
     ) -> Result<A, Refusal> {
-        let mut leadership = self.leadership();
-        let deposed = async {
+        tokio::select! {
+            biased;
+            answer = answer => answer,
+            refusal = self.deposed(id) => Err(refusal),
+        }
+    }
+
+    /// Resolves when a node leads no more. Boxed, so that it is compiled once and not into every kind of request.
+    fn deposed(&self, id: BrokerId) -> Work<'_, Refusal> {
+        Box::pin(async move {
+            let mut leadership = self.leadership();
             loop {
                 let Ok(now) = leadership.wait_for(|now| now.leader != Some(id)).await.map(|now| *now) else {
                     return std::future::pending().await;
@@ -208,15 +230,10 @@ impl ControllerLink {
                     tokio::time::sleep(LAST_WORD).await;
                 }
                 if leadership.borrow().leader != Some(id) {
-                    return;
+                    return self.nobody();
                 }
             }
-        };
-        tokio::select! {
-            biased;
-            answer = answer => answer,
-            () = deposed => Err(self.nobody()),
-        }
+        })
     }
 
     async fn send<R: Request>(&self, manner: Manner<'_>, address: &str, request: &R) -> Result<R::Response, Refusal> {

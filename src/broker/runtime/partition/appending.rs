@@ -3,12 +3,12 @@
 use std::sync::Arc;
 
 use super::super::page_cache::TELL_EVERY;
-use super::batched_append::LeftBatch;
+use super::batched_append::{LeftBatch, to_append};
 use super::combine::{Combiner, Turn};
 use super::{Appended, Inner, Partition, Produced};
 use bytes::Bytes;
-use logbus_log::producers::{AppendOrigin, ProducerRefusal, ProducerRules};
-use logbus_log::{AppendError, AppendOptions, BatchToAppend};
+use logbus_log::AppendError;
+use logbus_log::producers::{AppendOrigin, ProducerRefusal};
 use logbus_model::{ErrorCode, LeaderEpoch, TimestampMs};
 use logbus_state::group_commit::Announcement;
 use logbus_state::partition::Acks;
@@ -242,13 +242,4 @@ impl Inner {
             clients.verifications.end(header.producer_id);
         }
     }
-}
-
-/// An accepted batch as the log takes it.
-pub(super) fn to_append(batch: &AcceptedBatch, origin: AppendOrigin) -> (BatchToAppend<'_>, AppendOptions) {
-    let options = AppendOptions {
-        producers: ProducerRules { origin, transaction_v2: batch.terms.ends_epochs },
-        log_append_time: batch.log_append_time,
-    };
-    (BatchToAppend { header: batch.header, bytes: &batch.bytes }, options)
 }

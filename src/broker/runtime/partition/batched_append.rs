@@ -7,11 +7,10 @@ use bytes::Bytes;
 use tokio::runtime::Handle;
 use tokio::sync::oneshot;
 
-use super::appending::to_append;
 use super::combine::{Combiner, Offered, Turn};
 use super::{Appended, Inner, Partition, Produced};
-use logbus_log::producers::AppendOrigin;
-use logbus_log::{AppendError, AppendInfo};
+use logbus_log::producers::{AppendOrigin, ProducerRules};
+use logbus_log::{AppendError, AppendInfo, AppendOptions, BatchToAppend};
 use logbus_model::{ErrorCode, LeaderEpoch, TimestampMs};
 use logbus_state::partition::Acks;
 use logbus_state::produce::{AcceptedBatch, ProduceRefusal};
@@ -178,4 +177,13 @@ impl Partition {
         self.after_append(inner, shown)?;
         Ok(written)
     }
+}
+
+/// An accepted batch as the log takes it.
+pub(super) fn to_append(batch: &AcceptedBatch, origin: AppendOrigin) -> (BatchToAppend<'_>, AppendOptions) {
+    let options = AppendOptions {
+        producers: ProducerRules { origin, transaction_v2: batch.terms.ends_epochs },
+        log_append_time: batch.log_append_time,
+    };
+    (BatchToAppend { header: batch.header, bytes: &batch.bytes }, options)
 }

@@ -8,7 +8,7 @@ use super::*;
 use crate::runtime::waiters::FetchWaiter;
 use logbus_log::LogConfig;
 use logbus_model::{ProducerEpoch, ProducerId, Sequence, TopicName};
-use logbus_state::partition::{FollowerFetch, LogEnds};
+use logbus_state::partition::{Acks, FollowerFetch, Isolation, LogEnds};
 use logbus_state::produce::ProduceRules;
 use logbus_state::replication::ThrottledReplicas;
 use logbus_wire::batch::{BatchBuilder, BuilderOptions, RecordToWrite, TimestampType};

@@ -6,6 +6,7 @@ use smallvec::smallvec;
 use super::*;
 use crate::runtime::partition::{MARK_EVERY, PartitionLog, ReadRequest};
 use crate::runtime::pending_maintenance::Due;
+use logbus_log::files;
 use logbus_log::files::MetaProperties;
 use logbus_log::{Log, LogConfig};
 use logbus_model::LeaderEpoch;

@@ -74,9 +74,6 @@ pub fn run(args: &[String], streams: &mut Streams<'_>) -> Result<(), Stop> {
 }
 
 /// Prints what nodes speak, as `kafka-cluster api-versions` does too.
-///
-/// # Errors
-/// Those of `out`.
 pub fn print(nodes: &[BrokerApis], out: &mut dyn Write) -> io::Result<()> {
     told::of("api-versions");
     for node in nodes {

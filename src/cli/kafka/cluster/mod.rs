@@ -245,9 +245,6 @@ pub async fn vouch(cluster: &Cluster, streams: &mut Streams<'_>) -> Result<(), S
 }
 
 /// The topics that a consumer reads that subscribes to a pattern (`Consumer.subscribe(Pattern)`).
-///
-/// # Errors
-/// The client's.
 pub async fn subscribed(
     cluster: &Cluster,
     pattern: &JavaRegex,
@@ -364,9 +361,6 @@ pub fn settings_of(file: &str) -> Result<Settings, Failure> {
 }
 
 /// Runs a tool's requests to their end.
-///
-/// # Errors
-/// Those of `work`.
 pub fn block_on<T>(work: impl Future<Output = Result<T, Stop>>) -> Result<T, Stop> {
     answer::asked();
     run_future(work)?

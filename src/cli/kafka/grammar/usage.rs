@@ -103,9 +103,6 @@ pub fn help_or_version(
 }
 
 /// Refuses a command line without `name`.
-///
-/// # Errors
-/// The usage message.
 pub fn require(options: &Options, names: &[&str]) -> Result<(), Stop> {
     match names.iter().find(|name| !options.has(name)) {
         Some(name) => Err(Stop::Usage(format!("Missing required argument \"[{name}]\""))),
@@ -114,9 +111,6 @@ pub fn require(options: &Options, names: &[&str]) -> Result<(), Stop> {
 }
 
 /// Refuses `used` beside any of `others`.
-///
-/// # Errors
-/// The usage message.
 pub fn forbid(options: &Options, used: &str, others: &[&str]) -> Result<(), Stop> {
     if !options.has(used) {
         return Ok(());
@@ -155,9 +149,6 @@ pub fn log4j(level: &str, text: impl std::fmt::Display, err: &mut dyn Write) -> 
 }
 
 /// Demands exactly one of `names`.
-///
-/// # Errors
-/// The usage message.
 pub fn exactly_one_of(options: &Options, names: &[&str]) -> Result<(), Stop> {
     if names.iter().filter(|name| options.has(name)).count() == 1 {
         return Ok(());

@@ -12,9 +12,6 @@ use logbus_model::{SortRows as _, java_string_hash};
 use logbus_ops::quotas::Quotas;
 
 /// Reads the answer to a question that was printed; `None` at the end of the input.
-///
-/// # Errors
-/// The streams'.
 pub fn ask(out: &mut dyn Write) -> io::Result<Option<String>> {
     out.flush()?;
     let mut line = String::new();

@@ -23,9 +23,6 @@ use logbus_wire::records::metadata::{FeatureLevelRecord, MetadataRecord};
 const SCRAM_SINCE: i16 = 11;
 
 /// Formats the directories of `config` as the options say.
-///
-/// # Errors
-/// How the tool stops.
 pub(in crate::kafka) fn run(config: &BrokerConfig, options: &Namespace, out: &mut dyn Write) -> Result<(), Stop> {
     let failed = |text: &str| Err(Stop::Failure(text.to_owned()));
     let level = match options.value("--release-version") {

@@ -1,10 +1,14 @@
 //! `kafka-reassign-partitions.sh` (`org.apache.kafka.tools.reassign.ReassignPartitionsCommand`).
 
+mod execute;
+mod generate;
+
 use std::collections::{BTreeMap, BTreeSet};
-use std::time::{Duration, Instant};
 
-use serde_json::{Value, json};
+use serde_json::json;
 
+use self::execute::{cancel, execute};
+use self::generate::generate;
 use crate::kafka::answer;
 use crate::kafka::cluster::{self, Failure, block_on, resolved};
 use crate::kafka::grammar::jopt::{Opt, OptionError, Options, Type, parse};
@@ -14,12 +18,12 @@ use crate::kafka::partitions::reassign_text as text;
 use crate::kafka::tool::{Grammar, Tool};
 use logbus_client::text_file::reason;
 use logbus_client::{At, ClientError, Cluster, Properties, Target, Topics, read_text};
-use logbus_model::{ErrorCode, SortRows as _};
+use logbus_model::ErrorCode;
 use logbus_ops::OpsError;
 use logbus_ops::reassign::file::{self, Entry};
+use logbus_ops::reassign::requests;
 use logbus_ops::reassign::requests::LogDirs;
-use logbus_ops::reassign::throttle::{self, FOLLOWER_RATE, LEADER_RATE, LOG_DIRS_RATE};
-use logbus_ops::reassign::{Layout, PlanError, balance, gather, name, requests};
+use logbus_ops::reassign::throttle;
 use logbus_wire::messages::describe_cluster::DescribeClusterRequest;
 
 /// `kafka-reassign-partitions`.
@@ -100,9 +104,6 @@ pub const OPTIONS: &[Opt] = &[
 
 const ABOUT: &str = "This tool helps to move topic partitions between replicas.";
 const ACTIONS: [&str; 5] = ["generate", "execute", "verify", "cancel", "list"];
-/// How long the tool sleeps between two tries to move a log directory.
-const MOVE_AGAIN: Duration = Duration::from_millis(100);
-
 /// How the tool's work ended before its end.
 enum ReassignError {
     Stop(Stop),
@@ -422,256 +423,6 @@ async fn clear_throttles(site: &Site, entries: &[Entry], streams: &mut Streams<'
     })
 }
 
-async fn generate(cluster: &Cluster, options: &Options, streams: &mut Streams<'_>) -> Result<(), ReassignError> {
-    let topics_file = read(options.value("topics-to-move-json-file")?.unwrap_or_default())?;
-    let brokers = broker_list(options.value("broker-list")?.unwrap_or_default())?;
-    let topics = topics_of(&topics_file)?;
-    let current = assignments(cluster, &topics).await?;
-    let dirs = log_dirs(cluster, &current).await?;
-    let mut layout = gather(cluster, Some(&topics)).await.map_err(future("describeCluster"))?;
-    layout.brokers.retain(|id, _| brokers.contains(id));
-    if options.has("disable-rack-aware") {
-        layout.brokers.values_mut().for_each(|rack| *rack = None);
-    }
-    let rackless = layout.brokers.values().filter(|rack| rack.is_none()).count();
-    if rackless != 0 && rackless != layout.brokers.len() {
-        return Err(Failure::of(
-            "org.apache.kafka.tools.AdminOperationException",
-            "Not all brokers have rack information. Add --disable-rack-aware in command line to make replica assignment without rack information.",
-        )
-        .into());
-    }
-    let proposed = propose(&layout)?;
-    let current = file::format(&current, &dirs);
-    writeln!(streams.out, "Current partition replica assignment\n{current}\n")?;
-    let proposed = file::format(&proposed, &LogDirs::new());
-    answer::whole("reassignment-plan", || {
-        let document = |text: &str| serde_json::from_str::<Value>(text).unwrap_or_default();
-        json!({"current": document(&current), "proposed": document(&proposed)})
-    });
-    writeln!(streams.out, "Proposed partition reassignment configuration\n{proposed}")?;
-    Ok(())
-}
-
-/// Kafka deals out all replicas anew, by chance; here those stay that can.
-fn propose(layout: &Layout) -> Result<BTreeMap<At, Vec<i32>>, Failure> {
-    let mut replicas: BTreeMap<At, Vec<i32>> =
-        layout.partitions.iter().map(|(at, placed)| (at.clone(), placed.replicas.clone())).collect();
-    let plan = balance::onto(layout, &layout.brokers.keys().copied().collect()).map_err(|error| {
-        let message = match error {
-            PlanError::TooFewBrokers { wanted, usable, .. } => format!(
-                "The target replication factor of {wanted} cannot be reached because only {usable} broker(s) are registered or some brokers have all their log directories cordoned."
-            ),
-            other @ PlanError::NoSuchBroker(_) => other.to_string(),
-        };
-        Failure::of("org.apache.kafka.common.errors.InvalidReplicationFactorException", message)
-    })?;
-    replicas.extend(plan.target());
-    Ok(replicas)
-}
-
 fn refuse(message: String) -> Failure {
     Failure::of("org.apache.kafka.tools.AdminCommandFailedException", message)
-}
-
-fn broker_list(list: &str) -> Result<BTreeSet<i32>, Failure> {
-    let mut words: Vec<&str> = list.split(',').collect();
-    while words.len() > 1 && words.last().is_some_and(|word| word.is_empty()) {
-        words.pop();
-    }
-    for word in &words {
-        if word.parse::<i32>().is_err() {
-            return Err(Failure::of("java.lang.NumberFormatException", format!("For input string: \"{word}\"")));
-        }
-    }
-    let names: Vec<String> = words.iter().map(|word| word.trim_start_matches('+').to_owned()).collect();
-    let twice = file::repeated(&names);
-    if !twice.is_empty() {
-        return Err(refuse(format!("Broker list contains duplicate entries: [{}]", twice.join(", "))));
-    }
-    Ok(names.iter().filter_map(|name| name.parse().ok()).collect())
-}
-
-fn topics_of(json: &str) -> Result<Vec<String>, Failure> {
-    const OPERATION: &str = "org.apache.kafka.tools.AdminOperationException";
-    let mapping = |text: &str| Failure::of("com.fasterxml.jackson.databind.JsonMappingException", text);
-    let document: Value =
-        serde_json::from_str(json).map_err(|_| Failure::of(OPERATION, "The input string is not a valid JSON"))?;
-    let version = document.get("version").map_or(Some(1), Value::as_i64);
-    if version != Some(1) {
-        let version = version.map_or_else(|| "null".to_owned(), |version| version.to_string());
-        return Err(Failure::of(OPERATION, format!("Not supported version field value {version}")));
-    }
-    let mut topics = Vec::new();
-    for topic in document.get("topics").and_then(Value::as_array).into_iter().flatten() {
-        let name = topic.get("topic").and_then(Value::as_str);
-        topics.push(name.ok_or_else(|| mapping("No such field exists: \"topic\""))?.to_owned());
-    }
-    let twice = file::repeated(&topics);
-    if twice.is_empty() {
-        return Ok(topics);
-    }
-    Err(refuse(format!("List of topics to reassign contains duplicate entries: [{}]", twice.join(", "))))
-}
-
-async fn execute(cluster: &Cluster, options: &Options, streams: &mut Streams<'_>) -> Result<(), ReassignError> {
-    let path = options.value("reassignment-json-file")?.unwrap_or_default();
-    let json = read(path)?;
-    let between: i64 = options.number("throttle")?.unwrap_or(-1);
-    let within: i64 = options.number("replica-alter-log-dirs-throttle")?.unwrap_or(-1);
-    let timeout: i64 = options.number("timeout")?.unwrap_or(10_000);
-    let entries = file::parse(&json).and_then(|entries| file::check(&entries).map(|()| entries));
-    let entries = entries.map_err(|error| text::of_plan(&error))?;
-    let (wanted, dirs) = (file::replicas(&entries), file::log_dirs(&entries));
-    let moving = requests::moving(cluster, None).await.map_err(future("listPartitionReassignments"))?;
-    if !options.has("additional") && !moving.is_empty() {
-        return Err(ReassignError::Terse(text::IN_THE_WAY.to_owned()));
-    }
-    let metadata = cluster.metadata(Topics::None).await.map_err(OpsError::from).map_err(future("describeCluster"))?;
-    let mut ids: Vec<i32> = wanted.values().flatten().copied().collect::<BTreeSet<_>>().into_iter().collect();
-    number_set_order(&mut ids);
-    if let Some(unknown) = ids.iter().find(|id| !metadata.brokers.contains_key(id)) {
-        return Err(refuse(format!("Unknown broker id {unknown}")).into());
-    }
-    let topics: BTreeSet<&String> = wanted.keys().map(|(topic, _)| topic).collect();
-    let topics: Vec<String> = topics.into_iter().cloned().collect();
-    let mut current = assignments(cluster, &topics).await?;
-    current.retain(|at, _| wanted.contains_key(at));
-    let missing: Vec<String> = wanted.keys().filter(|at| !current.contains_key(at)).map(name).collect();
-    if !missing.is_empty() {
-        let message = format!("Unable to find partition: {}", missing.join(", "));
-        return Err(nested(Failure::of_code(ErrorCode::UnknownTopicOrPartition, Some(&message))));
-    }
-    let on_disk = log_dirs(cluster, &current).await?;
-    writeln!(
-        streams.out,
-        "Current partition replica assignment\n\n{}\n\nSave this to use as the --reassignment-json-file option during rollback",
-        file::format(&current, &on_disk)
-    )?;
-    if between >= 0 || within >= 0 {
-        writeln!(streams.out, "{}", text::VERIFY_LATER)?;
-    }
-    if let Ok(rate) = u64::try_from(between) {
-        let routes = throttle::routes(&moving, &wanted, &current);
-        let failed = future("incrementalAlterConfigs");
-        throttle::limit_topics(cluster, &throttle::replica_lists(&routes)).await.map_err(&failed)?;
-        let brokers = throttle::brokers(&routes);
-        throttle::limit_brokers(cluster, &brokers, &[LEADER_RATE, FOLLOWER_RATE], rate).await.map_err(&failed)?;
-        writeln!(streams.out, "The inter-broker throttle limit was set to {rate} B/s")?;
-    }
-    if let Ok(rate) = u64::try_from(within) {
-        let brokers = dirs.keys().map(|(_, id)| *id).collect();
-        let limited = throttle::limit_brokers(cluster, &brokers, &[LOG_DIRS_RATE], rate).await;
-        limited.map_err(future("incrementalAlterConfigs"))?;
-        writeln!(streams.out, "The replica-alter-dir throttle limit was set to {rate} B/s")?;
-    }
-    let orders = wanted.iter().map(|(at, ids)| (at.clone(), Some(ids.clone()))).collect();
-    let may_change = !options.has("disallow-replication-factor-change");
-    let refused = requests::alter(cluster, &orders, may_change).await;
-    let refused = refused.map_err(future("alterPartitionReassignments"))?;
-    for at in wanted.keys() {
-        let refusal = refused.iter().find(|(other, _)| *other == at).map(|(_, refusal)| refusal.text());
-        answer::outcome("reassign", "partition", name(at), refusal.map_or(Ok(()), Err));
-    }
-    if !refused.is_empty() {
-        let lines = refused.iter().map(|(at, refusal)| format!("\n{}: {}", name(at), refusal.text()));
-        return Err(ReassignError::Terse(format!("Error reassigning partition(s):{}", lines.collect::<String>())));
-    }
-    writeln!(
-        streams.out,
-        "Successfully started partition reassignment{} for {}",
-        text::plural(wanted.len()),
-        text::names(wanted.keys())
-    )?;
-    if dirs.is_empty() { Ok(()) } else { move_dirs(cluster, dirs, timeout, streams).await }
-}
-
-/// Asks until every move between directories has begun: a replica that is new on its broker is not there at once.
-async fn move_dirs(
-    cluster: &Cluster,
-    mut pending: LogDirs,
-    timeout_ms: i64,
-    streams: &mut Streams<'_>,
-) -> Result<(), ReassignError> {
-    let deadline = Instant::now() + Duration::from_millis(u64::try_from(timeout_ms).unwrap_or(0));
-    loop {
-        let answers = requests::alter_log_dirs(cluster, &pending).await.map_err(future("alterReplicaLogDirs"))?;
-        let mut begun: Vec<(At, i32)> = Vec::new();
-        for (replica, code) in answers {
-            match code {
-                ErrorCode::None => begun.push(replica),
-                ErrorCode::ReplicaNotAvailable => {}
-                other => {
-                    let failure = refuse(format!("Failed to alter dir for {}", text::replica(&replica)));
-                    return Err(ReassignError::Thrown(failure, vec![Failure::of_code(other, None)]));
-                }
-            }
-        }
-        begun.sort_rows_by_key(|(at, id)| (*id, at.clone()));
-        for replica in &begun {
-            let dir = pending.remove(replica).unwrap_or_default();
-            let (at, id) = (name(&replica.0), replica.1);
-            answer::did("move", "replica", format!("{at}-{id}"));
-            writeln!(
-                streams.out,
-                "Successfully started moving log directory to {dir} for replica {at} with broker {id} "
-            )?;
-        }
-        if pending.is_empty() {
-            return Ok(());
-        }
-        if Instant::now() >= deadline {
-            let mut left: Vec<&(At, i32)> = pending.keys().collect();
-            left.sort_rows_by_key(|(at, id)| (*id, at));
-            let left: Vec<String> = left.into_iter().map(text::replica).collect();
-            return Err(ReassignError::Terse(format!(
-                "Timed out before log directory move{} could be started for: {}",
-                text::plural(left.len()),
-                left.join(",")
-            )));
-        }
-        tokio::time::sleep(MOVE_AGAIN).await;
-    }
-}
-
-async fn cancel(site: &Site, options: &Options, streams: &mut Streams<'_>) -> Result<(), ReassignError> {
-    let cluster = &site.cluster;
-    let json = read(options.value("reassignment-json-file")?.unwrap_or_default())?;
-    let timeout: i64 = options.number("timeout")?.unwrap_or(10_000);
-    let entries = file::parse(&json).map_err(|error| text::of_plan(&error))?;
-    let wanted: BTreeSet<At> = entries.iter().map(Entry::at).collect();
-    let moving = requests::moving(cluster, Some(&wanted)).await.map_err(future("listPartitionReassignments"))?;
-    let active = moving.into_iter().filter(|(_, m)| !m.adding.is_empty() || !m.removing.is_empty());
-    let active: BTreeMap<At, Option<Vec<i32>>> = active.map(|(at, _)| (at, None)).collect();
-    answer::of(answer::ACTIONS);
-    if active.is_empty() {
-        writeln!(streams.out, "None of the specified partition reassignments are active.")?;
-    } else {
-        let refused = requests::alter(cluster, &active, true).await;
-        let refused = refused.map_err(future("alterPartitionReassignments"))?;
-        if !refused.is_empty() {
-            let lines = refused.iter().map(|(at, refusal)| format!("\n{}: {}", name(at), refusal.text()));
-            let lines: String = lines.collect();
-            let many = text::plural(refused.len());
-            return Err(ReassignError::Terse(format!("Error cancelling partition reassignment{many} for:{lines}")));
-        }
-        active.keys().for_each(|at| answer::did("cancel", "partition", name(at)));
-        let (many, names) = (text::plural(active.len()), text::names(active.keys()));
-        writeln!(streams.out, "Successfully cancelled partition reassignment{many} for: {names}")?;
-    }
-    let dirs = file::log_dirs(&entries);
-    let found = requests::on_disk(cluster, &dirs.keys().cloned().collect()).await;
-    let found = found.map_err(future("describeReplicaLogDirs"))?;
-    let back: LogDirs = found
-        .into_iter()
-        .filter(|(_, on)| on.future.is_some())
-        .filter_map(|(replica, on)| Some((replica, on.current?)))
-        .collect();
-    if back.is_empty() {
-        // Kafka's tool ends this sentence without a line.
-        write!(streams.out, "None of the specified partition moves are active.")?;
-    } else {
-        move_dirs(cluster, back, timeout, streams).await?;
-    }
-    if options.has("preserve-throttles") { Ok(()) } else { clear_throttles(site, &entries, streams).await }
 }

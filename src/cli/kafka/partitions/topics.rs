@@ -1,25 +1,25 @@
 //! `kafka-topics.sh` (`org.apache.kafka.tools.TopicCommand`).
 
+mod describe;
+
 use std::collections::BTreeSet;
 use std::io::{self, Write};
 
 use serde_json::json;
 
+use self::describe::describe;
 use crate::kafka::action_error::ActionError;
 use crate::kafka::answer;
 use crate::kafka::cluster::{Failure, STILL_UNRESOLVED, block_on, connect, vouch};
 use crate::kafka::grammar::jopt::{Opt, OptionError, Options, Type, parse};
 use crate::kafka::grammar::options;
 use crate::kafka::grammar::usage::{HELP, Stop, Streams, VERSION, forbid, help_or_version, log4j, require};
-use crate::kafka::java::{TopicPattern, hash_map_order_sized};
+use crate::kafka::java::TopicPattern;
 use crate::kafka::tool::{Grammar, Tool};
 use logbus_client::{Cluster, Topics};
-use logbus_model::{ErrorCode, SortRows as _, Uuid};
+use logbus_model::{ErrorCode, SortRows as _};
 use logbus_ops::Outcome;
-use logbus_ops::configs::Source;
-use logbus_ops::topics::{
-    self, DescribedPartition, DescribedTopic, NewPartitions, NewTopic, PartitionProblem, Problem,
-};
+use logbus_ops::topics::{self, NewPartitions, NewTopic, PartitionProblem};
 
 /// `kafka-topics`.
 pub(in crate::kafka) const TOOL: Tool = Tool {
@@ -402,199 +402,5 @@ async fn existing(cluster: &Cluster, options: &Options) -> Result<Vec<String>, A
     }
 }
 
-async fn describe(cluster: &Cluster, options: &Options, out: &mut dyn Write) -> Result<(), ActionError> {
-    let page = options.number::<i32>("partition-size-limit-per-response")?.unwrap_or(2000);
-    let mut names = match options.value("topic-id")? {
-        Some(text) => {
-            let id: Uuid = text.parse().map_err(|_| illegal(bad_uuid(text)))?;
-            if id.is_zero() { existing(cluster, options).await? } else { by_id(cluster, options, id).await? }
-        }
-        None => existing(cluster, options).await?,
-    };
-    hash_map_order_sized(&mut names, |name| name);
-    let metadata = cluster.metadata(Topics::None).await.map_err(|e| Failure::of_error(&e.into(), "listNodes"))?;
-    let live: BTreeSet<i32> = metadata.brokers.into_keys().collect();
-    let found = topics::describe(cluster, Some(&names), page).await;
-    let mut found = found.map_err(|e| Failure::of_error(&e, "describeTopics"))?;
-    let view = View::of(options, live);
-    answer::of(view.kind());
-    for name in names {
-        let Some(at) = found.iter().position(|(found, _)| *found == name) else { continue };
-        let topic = found.swap_remove(at).1.map_err(Failure::from)?;
-        view.tell(&topic);
-        view.print(&topic, out)?;
-    }
-    Ok(())
-}
-
-/// What `Uuid.fromString` says of text that is none.
-fn bad_uuid(text: &str) -> String {
-    if text.len() > 24 {
-        let prefix: String = text.chars().take(24).collect();
-        return format!("Input string with prefix `{prefix}` is too long to be decoded as a base64 UUID");
-    }
-    let bytes = text.trim_end_matches('=').len() * 3 / 4;
-    format!(
-        "Input string `{text}` decoded as {bytes} bytes, which is not equal to the expected 16 bytes of a base64-encoded UUID"
-    )
-}
-
-async fn by_id(cluster: &Cluster, options: &Options, id: Uuid) -> Result<Vec<String>, ActionError> {
-    let metadata = cluster.metadata(Topics::All).await.map_err(|e| Failure::of_error(&e.into(), "listTopics"))?;
-    let hidden = |internal: bool| internal && options.has("exclude-internal");
-    match metadata.topics.into_values().find(|topic| topic.id == id && !hidden(topic.internal)) {
-        Some(topic) => Ok(vec![topic.name]),
-        None if options.has("if-exists") => Ok(Vec::new()),
-        None => Err(illegal(format!("TopicId '{id}' does not exist as expected")).into()),
-    }
-}
-
-/// Which lines `--describe` prints.
-struct View {
-    problems: Vec<PartitionProblem>,
-    overrides_only: bool,
-    live: BTreeSet<i32>,
-}
-
-impl View {
-    fn of(options: &Options, live: BTreeSet<i32>) -> View {
-        let problems = REPORTS.into_iter().filter(|(name, _)| options.has(name)).map(|(_, problem)| problem).collect();
-        View { problems, overrides_only: options.has("topics-with-overrides"), live }
-    }
-
-    fn kind(&self) -> &'static str {
-        if self.problems.is_empty() { "described-topics" } else { "partition-problems" }
-    }
-
-    fn tell(&self, topic: &DescribedTopic) {
-        let min_isr = topic.min_isr();
-        if self.problems.is_empty() {
-            let has_own = topic.configs.iter().any(|entry| entry.source != Source::Default);
-            if has_own || !self.overrides_only {
-                answer::row(self.kind(), || topic);
-            }
-            return;
-        }
-        let troubled = |p: &&DescribedPartition| self.problems.iter().any(|which| p.has(*which, min_isr, &self.live));
-        for partition in topic.partitions.iter().filter(troubled) {
-            answer::row(self.kind(), || Problem { topic: topic.name.clone(), partition: partition.clone(), min_isr });
-        }
-    }
-
-    fn print(&self, topic: &DescribedTopic, out: &mut dyn Write) -> io::Result<()> {
-        // The Java client keeps all that the broker sent in a map, in whose order the tool picks from it.
-        let mut configs: Vec<_> = topic.configs.iter().collect();
-        hash_map_order_sized(&mut configs, |entry| &entry.name);
-        let own = || configs.iter().filter(|entry| entry.source != Source::Default);
-        if self.problems.is_empty() && !(self.overrides_only && own().next().is_none()) {
-            write!(out, "Topic: {}", topic.name)?;
-            if !topic.id.is_zero() {
-                write!(out, "\tTopicId: {}", topic.id)?;
-            }
-            let configs: Vec<String> =
-                own().map(|entry| format!("{}={}", entry.name, entry.value.as_deref().unwrap_or("null"))).collect();
-            writeln!(
-                out,
-                "\tPartitionCount: {}\tReplicationFactor: {}\tConfigs: {}",
-                topic.partitions.len(),
-                topic.replication_factor(),
-                configs.join(",")
-            )?;
-        }
-        if self.overrides_only {
-            return Ok(());
-        }
-        let min_isr = topic.min_isr();
-        for partition in &topic.partitions {
-            let has = |problem: &PartitionProblem| partition.has(*problem, min_isr, &self.live);
-            if self.problems.is_empty() || self.problems.iter().any(has) {
-                writeln!(out, "{}", partition_line(&topic.name, partition))?;
-            }
-        }
-        Ok(())
-    }
-}
-
-fn partition_line(topic: &str, partition: &DescribedPartition) -> String {
-    let ids = |ids: &[i32]| ids.iter().map(ToString::to_string).collect::<Vec<_>>().join(",");
-    let known = |list: &Option<Vec<i32>>| list.as_deref().map_or_else(|| "N/A".to_owned(), ids);
-    format!(
-        "\tTopic: {topic}\tPartition: {}\tLeader: {}\tReplicas: {}\tIsr: {}\tElr: {}\tLastKnownElr: {}",
-        partition.partition,
-        partition.leader.map_or_else(|| "none".to_owned(), |id| id.to_string()),
-        ids(&partition.replicas),
-        ids(&partition.isr),
-        known(&partition.elr),
-        known(&partition.last_known_elr),
-    )
-}
-
 #[cfg(test)]
-mod tests {
-    use super::*;
-
-    fn checked(line: &str) -> Result<(), Stop> {
-        let args: Vec<String> = line.split_whitespace().map(str::to_owned).collect();
-        let (mut out, mut err) = (Vec::new(), Vec::new());
-        check(&parse(OPTIONS, &args).unwrap(), &mut Streams { out: &mut out, err: &mut err })
-    }
-
-    fn refused(line: &str) -> String {
-        match checked(line) {
-            Err(Stop::Usage(message) | Stop::Failure(message)) => message,
-            other => panic!("{line}: {other:?}"),
-        }
-    }
-
-    #[test]
-    fn rules_between_options_are_kafkas() {
-        assert_eq!(refused("--list"), "--bootstrap-server must be specified");
-        assert_eq!(refused("--bootstrap-server b:1 --create"), "Missing required argument \"[topic]\"");
-        assert_eq!(refused("--bootstrap-server b:1 --alter --topic t"), "Missing required argument \"[partitions]\"");
-        assert_eq!(
-            refused("--bootstrap-server b:1 --list --partitions 3"),
-            "Option \"[partitions]\" can't be used with option \"[list]\""
-        );
-        assert_eq!(
-            refused("--bootstrap-server b:1 --describe --if-exists"),
-            "--topic or --topic-id is required to describe a topic"
-        );
-        assert!(refused("--list --describe").starts_with("Command must include exactly one action"));
-        for good in ["--create --topic t", "--describe --under-replicated", "--delete --topic t --if-exists"] {
-            assert!(checked(&format!("--bootstrap-server b:1 {good}")).is_ok(), "{good}");
-        }
-    }
-
-    #[test]
-    fn assignments_and_configs_are_read_as_kafka_reads_them() {
-        assert_eq!(parse_assignment("1:2, 2:3").unwrap(), [[1, 2], [2, 3]]);
-        assert_eq!(
-            parse_assignment("1:1").unwrap_err().message,
-            "Partition replica lists may not contain duplicate entries: 1"
-        );
-        assert_eq!(parse_assignment("1:2,3").unwrap_err().message, "Partition 1 has different replication factor: [3]");
-        assert_eq!(parse_configs(&["a = 1", "a=2"]).unwrap(), [("a".to_owned(), "2".to_owned())]);
-        assert!(parse_configs(&["novalue"]).is_err());
-    }
-
-    #[test]
-    fn a_leaderless_partition_is_told_as_kafka_tells_it() {
-        let partition = DescribedPartition { partition: 1, replicas: vec![2, 1], ..Default::default() };
-        assert_eq!(
-            partition_line("t", &partition),
-            "\tTopic: t\tPartition: 1\tLeader: none\tReplicas: 2,1\tIsr: \tElr: N/A\tLastKnownElr: N/A"
-        );
-        let partition = DescribedPartition {
-            leader: Some(1),
-            replicas: vec![1, 2],
-            isr: vec![1],
-            elr: Some(vec![2]),
-            last_known_elr: Some(vec![]),
-            ..Default::default()
-        };
-        assert_eq!(
-            partition_line("t", &partition),
-            "\tTopic: t\tPartition: 0\tLeader: 1\tReplicas: 1,2\tIsr: 1\tElr: 2\tLastKnownElr: "
-        );
-    }
-}
+mod tests;

@@ -43,9 +43,6 @@ pub struct Plan {
 
 impl Plan {
     /// Judges values and combinations, in Kafka's order.
-    ///
-    /// # Errors
-    /// The message for stderr.
     pub fn check(options: &Namespace) -> Result<(), Refused> {
         let number = |flag: &str| options.number::<i64>(flag);
         let positive = |flag: &str| number(flag).is_none_or(|n| n > 0);

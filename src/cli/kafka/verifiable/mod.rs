@@ -18,9 +18,6 @@ use crate::kafka::java::millis;
 use logbus_client::Properties;
 
 /// Parses a tool's words; no words at all print the help, and end well.
-///
-/// # Errors
-/// How the tool stops.
 pub(in crate::kafka) fn parse(parser: &Parser, args: &[String], streams: &mut Streams<'_>) -> Result<Namespace, Stop> {
     if args.is_empty() {
         streams.out.write_all(parser.help().as_bytes())?;

@@ -76,9 +76,6 @@ impl Tokens {
     }
 
     /// The client's message.
-    ///
-    /// # Errors
-    /// What is missing, in words.
     pub async fn message(&self) -> std::result::Result<Vec<u8>, String> {
         let token = self.token().await?;
         let mut message = format!("n,,\u{1}auth=Bearer {token}\u{1}");

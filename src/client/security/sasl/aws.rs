@@ -28,18 +28,12 @@ impl AwsLogin {
     }
 
     /// The message of `AWS_MSK_IAM` for the broker that is called `host`.
-    ///
-    /// # Errors
-    /// What is missing, in words.
     pub async fn payload(&self, host: &str) -> Result<Vec<u8>, String> {
         let (key, region) = self.key_and_region(Some(host)).await?;
         Ok(payload(&key, &region, host, USER_AGENT, TimestampMs::now()))
     }
 
     /// The token of `IAMOAuthBearerLoginCallbackHandler`.
-    ///
-    /// # Errors
-    /// What is missing, in words.
     pub async fn token(&self) -> Result<String, String> {
         let (key, region) = self.key_and_region(None).await?;
         Ok(bearer_token(&key, &region, USER_AGENT, TimestampMs::now()))

@@ -1,0 +1,92 @@
+//! What follows from an append or a sync, under the lock: the high watermark, and who waits for it.
+
+use std::time::Instant;
+
+use super::traffic::Traffic;
+use super::{Appended, Inner};
+use crate::runtime::waiters::Durable;
+use logbus_log::AppendInfo;
+use logbus_model::{Offset, TimestampMs};
+use logbus_state::group_commit;
+use logbus_state::partition::{Acks, Isolation};
+
+impl Inner {
+    /// Whether checkpoints know more of the log's end than the log does, and are to be left as they are.
+    pub fn has_lost_end(&self) -> bool {
+        self.log.made().is_some_and(|log| log.lost_end() > log.end_offset())
+    }
+
+    /// Brings the state in line with a log that was just opened, or made.
+    pub(super) fn settle(&mut self, now: TimestampMs) {
+        let (start, end) = (self.log.start_offset(), self.log.end_offset());
+        self.state.begin(end, now);
+        self.state.advance(end, self.config.isr_rules(), now);
+        self.state.clamp(start, end);
+    }
+
+    /// First offset that a reader may not see.
+    pub fn readable_end(&self, isolation: Isolation) -> Offset {
+        match isolation {
+            Isolation::ReadUncommitted => self.state.high_watermark(),
+            Isolation::ReadCommitted => self.log.last_stable_offset(self.state.high_watermark()),
+            Isolation::Replica => self.log.end_offset(),
+        }
+    }
+
+    /// What clients wrote and read here.
+    pub fn traffic(&self) -> Traffic {
+        self.clients.as_deref().map(|clients| clients.traffic).unwrap_or_default()
+    }
+
+    /// Books an append with those that wait for a sync. Whether its answer must wait for one.
+    pub(super) fn note(&mut self, info: &AppendInfo, bytes: usize) -> bool {
+        let (first, end) = (info.first_offset, info.last_offset.next());
+        if info.duplicate {
+            return self.commits.is_waiting(first, end);
+        }
+        let append = group_commit::Append { first, end, bytes };
+        self.commits.appended(append, self.log.recovery_point(), self.config.log.flush_messages)
+    }
+
+    /// What is told of an append, and the waits for what it still lacks.
+    pub(super) fn appended(&mut self, info: &AppendInfo, records: i32, acks: Acks, must_wait: bool) -> Appended {
+        let end = info.last_offset.next();
+        Appended {
+            base_offset: info.first_offset,
+            log_append_time: info.log_append_time.unwrap_or(TimestampMs::NONE),
+            log_start: self.log.start_offset(),
+            records,
+            durable: (must_wait && acks != Acks::None).then(|| self.waiters.add_sync(end)),
+            commit: (acks == Acks::All && self.state.high_watermark() < end).then(|| self.waiters.add_commit(end)),
+        }
+    }
+
+    /// Moves the high watermark after the log or the ISR moved, and tells those who wait; `appended` is how many bytes
+    /// readers see with it.
+    pub(super) fn after_move(&mut self, appended: usize, now: TimestampMs) {
+        let end = self.commits.counted_end(self.log.end_offset());
+        if self.state.advance(end, self.config.isr_rules(), now) {
+            self.high_watermark_moved(appended);
+        }
+    }
+
+    /// Tells of a high watermark that moved.
+    pub(super) fn high_watermark_moved(&mut self, appended: usize) {
+        let high_watermark = self.state.high_watermark();
+        self.log.on_high_watermark(high_watermark);
+        let outcome = self.state.judge_committed(self.config.min_insync);
+        self.waiters.committed(high_watermark, outcome);
+        // With other replicas it passes what was appended before: how much that is, each fetch finds out itself.
+        let alone = self.state.is_leader() && self.state.followers().is_empty();
+        self.waiters.readable(if alone { i64::try_from(appended).unwrap_or(i64::MAX).max(1) } else { i64::MAX });
+        self.waiters.high_watermark_moved();
+    }
+
+    /// A sync of the log succeeded: who is durable by it, and whether more wait for the next.
+    pub(super) fn sync_succeeded(&mut self) -> (Durable, bool) {
+        let covered = self.commits.sync_succeeded(Instant::now());
+        let Some(up_to) = covered.up_to else { return (Durable::default(), covered.again) };
+        self.after_move(covered.bytes, TimestampMs::steady());
+        (self.waiters.durable(up_to), covered.again)
+    }
+}

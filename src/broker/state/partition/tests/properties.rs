@@ -1,0 +1,167 @@
+//! The rules of leading, under events in any order.
+
+use super::*;
+
+/// What can happen to a leader of three replicas.
+#[derive(Clone, Debug)]
+enum Event {
+    Append,
+    /// A follower fetches and appends what it gets.
+    Fetch(usize),
+    /// Time goes by, and the leader looks for those that lag.
+    Shrink(i64),
+    /// The controller takes the proposal that is under way; its answer comes, or is lost.
+    Decide {
+        answered: bool,
+    },
+    /// The controller refuses it for good, or its answer was none.
+    Refuse(ErrorCode),
+    /// The controller fences a follower and takes it out.
+    Fence(usize),
+    /// It is back.
+    Unfence(usize),
+    /// The leader hears the controller's last word.
+    Tell,
+}
+
+fn event() -> impl Strategy<Value = Event> {
+    prop_oneof![
+        4 => Just(Event::Append),
+        6 => (0..2usize).prop_map(Event::Fetch),
+        2 => (1..2 * LAG).prop_map(Event::Shrink),
+        3 => any::<bool>().prop_map(|answered| Event::Decide { answered }),
+        1 => prop_oneof![
+            Just(ErrorCode::IneligibleReplica),
+            Just(ErrorCode::RequestTimedOut)
+        ]
+        .prop_map(Event::Refuse),
+        1 => (0..2usize).prop_map(Event::Fence),
+        1 => (0..2usize).prop_map(Event::Unfence),
+        3 => Just(Event::Tell),
+    ]
+}
+
+/// A leader, its followers' logs, and a controller that decides by versions.
+struct World {
+    state: PartitionState,
+    /// The controller's word.
+    word: Assignment,
+    log_end: i64,
+    follower_ends: [i64; 2],
+    active: [bool; 2],
+    under_way: Option<IsrProposal>,
+    now: TimestampMs,
+}
+
+impl World {
+    pub(super) fn new() -> World {
+        let state = led(&[1, 2, 3]);
+        let word = state.assignment().clone();
+        World { state, word, log_end: 0, follower_ends: [0; 2], active: [true; 2], under_way: None, now: NOW }
+    }
+
+    pub(super) fn standing(&self, follower: usize) -> ReplicaEligibility {
+        ReplicaEligibility { epoch: Some(9), active: self.active[follower] }
+    }
+
+    fn happen(&mut self, event: Event) {
+        let rules = rules(1);
+        self.now = self.now + 1;
+        match event {
+            Event::Append => self.log_end += 1,
+            Event::Fetch(follower) => {
+                let fetch = fetch(follower as i32 + 2, self.follower_ends[follower]);
+                let standing = self.standing(follower);
+                let fetched = self.state.follower_fetched(&fetch, standing, ends(self.log_end), rules, self.now);
+                self.under_way = fetched.unwrap().proposal.or(self.under_way.take());
+                self.follower_ends[follower] = self.log_end;
+            }
+            Event::Shrink(ms) => {
+                self.now = self.now + ms;
+                let proposal = self.state.shrink(Offset(self.log_end), rules, self.now);
+                self.under_way = proposal.or(self.under_way.take());
+            }
+            Event::Decide { answered } => {
+                let Some(proposal) = self.under_way.clone() else { return };
+                let outcome = self.decide(&proposal);
+                if answered && self.state.altered(&proposal, &outcome) != Altered::Retry {
+                    self.under_way = None;
+                }
+            }
+            Event::Refuse(code) => {
+                let Some(proposal) = self.under_way.clone() else { return };
+                // Only what the controller has not done may it say it did not do.
+                if proposal.partition_epoch == self.word.partition_epoch
+                    && self.state.altered(&proposal, &AlterOutcome::Refused(code)) != Altered::Retry
+                {
+                    self.under_way = None;
+                }
+            }
+            Event::Fence(follower) => {
+                self.active[follower] = false;
+                self.word.isr.retain(|id| id.get() != follower as i32 + 2);
+                self.word.partition_epoch += 1;
+            }
+            Event::Unfence(follower) => self.active[follower] = true,
+            Event::Tell => {
+                self.state.assign(self.word.clone(), Offset(self.log_end), self.now);
+                for follower in 0..2 {
+                    self.state.broker_changed(BrokerId(follower as i32 + 2), self.standing(follower));
+                }
+            }
+        }
+        self.state.advance(Offset(self.log_end), rules, self.now);
+    }
+
+    fn decide(&mut self, proposal: &IsrProposal) -> AlterOutcome {
+        let active = |id: BrokerId| id.get() == 1 || self.active[id.get() as usize - 2];
+        if proposal.partition_epoch != self.word.partition_epoch {
+            return AlterOutcome::Refused(ErrorCode::InvalidUpdateVersion);
+        }
+        if !proposal.isr.iter().all(|(id, _)| active(*id)) {
+            return AlterOutcome::Refused(ErrorCode::IneligibleReplica);
+        }
+        self.word.isr = proposal.isr.iter().map(|(id, _)| *id).collect();
+        self.word.partition_epoch += 1;
+        accepted(self.word.partition_epoch, &self.word.isr.iter().map(|id| id.get()).collect::<Vec<_>>())
+    }
+}
+
+proptest! {
+    #![proptest_config(ProptestConfig { failure_persistence: None, ..ProptestConfig::default() })]
+
+    /// Whoever the controller may elect has everything that was ever committed, whatever answers are lost or late.
+    #[test]
+    fn every_replica_in_the_controllers_in_sync_set_has_all_that_is_committed(
+        events in proptest::collection::vec(event(), 1..120)
+    ) {
+        let mut world = World::new();
+        for event in events {
+            let before = world.state.high_watermark();
+            world.happen(event.clone());
+            let high_watermark = world.state.high_watermark();
+            prop_assert!(before <= high_watermark && high_watermark.get() <= world.log_end);
+            for id in world.word.isr.iter().filter(|id| id.get() != 1) {
+                let end = world.follower_ends[id.get() as usize - 2];
+                prop_assert!(high_watermark.get() <= end, "{event:?}: broker {id} ends at {end}, committed is {high_watermark}");
+            }
+        }
+    }
+
+    /// Once everything is told and everyone fetches, everyone is in sync and everything committed.
+    #[test]
+    fn in_quiet_times_all_replicas_come_to_be_in_sync(events in proptest::collection::vec(event(), 0..60)) {
+        let mut world = World::new();
+        events.into_iter().for_each(|event| world.happen(event));
+        for event in [Event::Unfence(0), Event::Unfence(1), Event::Tell] {
+            world.happen(event);
+        }
+        for _ in 0..6 {
+            for event in [Event::Fetch(0), Event::Fetch(1), Event::Decide { answered: true }, Event::Tell] {
+                world.happen(event);
+            }
+        }
+        prop_assert_eq!(world.word.isr.len(), 3);
+        prop_assert_eq!(world.state.high_watermark().get(), world.log_end);
+    }
+}

@@ -1,0 +1,107 @@
+//! `--generate`: a proposal for some topics on some brokers.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use serde_json::{Value, json};
+
+use super::{ReassignError, assignments, future, log_dirs, read, refuse};
+use crate::kafka::answer;
+use crate::kafka::cluster::Failure;
+use crate::kafka::grammar::jopt::Options;
+use crate::kafka::grammar::usage::Streams;
+use logbus_client::{At, Cluster};
+use logbus_ops::reassign::file;
+use logbus_ops::reassign::requests::LogDirs;
+use logbus_ops::reassign::{Layout, PlanError, balance, gather};
+
+pub(super) async fn generate(
+    cluster: &Cluster,
+    options: &Options,
+    streams: &mut Streams<'_>,
+) -> Result<(), ReassignError> {
+    let topics_file = read(options.value("topics-to-move-json-file")?.unwrap_or_default())?;
+    let brokers = broker_list(options.value("broker-list")?.unwrap_or_default())?;
+    let topics = topics_of(&topics_file)?;
+    let current = assignments(cluster, &topics).await?;
+    let dirs = log_dirs(cluster, &current).await?;
+    let mut layout = gather(cluster, Some(&topics)).await.map_err(future("describeCluster"))?;
+    layout.brokers.retain(|id, _| brokers.contains(id));
+    if options.has("disable-rack-aware") {
+        layout.brokers.values_mut().for_each(|rack| *rack = None);
+    }
+    let rackless = layout.brokers.values().filter(|rack| rack.is_none()).count();
+    if rackless != 0 && rackless != layout.brokers.len() {
+        return Err(Failure::of(
+            "org.apache.kafka.tools.AdminOperationException",
+            "Not all brokers have rack information. Add --disable-rack-aware in command line to make replica assignment without rack information.",
+        )
+        .into());
+    }
+    let proposed = propose(&layout)?;
+    let current = file::format(&current, &dirs);
+    writeln!(streams.out, "Current partition replica assignment\n{current}\n")?;
+    let proposed = file::format(&proposed, &LogDirs::new());
+    answer::whole("reassignment-plan", || {
+        let document = |text: &str| serde_json::from_str::<Value>(text).unwrap_or_default();
+        json!({"current": document(&current), "proposed": document(&proposed)})
+    });
+    writeln!(streams.out, "Proposed partition reassignment configuration\n{proposed}")?;
+    Ok(())
+}
+
+/// Kafka deals out all replicas anew, by chance; here those stay that can.
+fn propose(layout: &Layout) -> Result<BTreeMap<At, Vec<i32>>, Failure> {
+    let mut replicas: BTreeMap<At, Vec<i32>> =
+        layout.partitions.iter().map(|(at, placed)| (at.clone(), placed.replicas.clone())).collect();
+    let plan = balance::onto(layout, &layout.brokers.keys().copied().collect()).map_err(|error| {
+        let message = match error {
+            PlanError::TooFewBrokers { wanted, usable, .. } => format!(
+                "The target replication factor of {wanted} cannot be reached because only {usable} broker(s) are registered or some brokers have all their log directories cordoned."
+            ),
+            other @ PlanError::NoSuchBroker(_) => other.to_string(),
+        };
+        Failure::of("org.apache.kafka.common.errors.InvalidReplicationFactorException", message)
+    })?;
+    replicas.extend(plan.target());
+    Ok(replicas)
+}
+
+fn broker_list(list: &str) -> Result<BTreeSet<i32>, Failure> {
+    let mut words: Vec<&str> = list.split(',').collect();
+    while words.len() > 1 && words.last().is_some_and(|word| word.is_empty()) {
+        words.pop();
+    }
+    for word in &words {
+        if word.parse::<i32>().is_err() {
+            return Err(Failure::of("java.lang.NumberFormatException", format!("For input string: \"{word}\"")));
+        }
+    }
+    let names: Vec<String> = words.iter().map(|word| word.trim_start_matches('+').to_owned()).collect();
+    let twice = file::repeated(&names);
+    if !twice.is_empty() {
+        return Err(refuse(format!("Broker list contains duplicate entries: [{}]", twice.join(", "))));
+    }
+    Ok(names.iter().filter_map(|name| name.parse().ok()).collect())
+}
+
+fn topics_of(json: &str) -> Result<Vec<String>, Failure> {
+    const OPERATION: &str = "org.apache.kafka.tools.AdminOperationException";
+    let mapping = |text: &str| Failure::of("com.fasterxml.jackson.databind.JsonMappingException", text);
+    let document: Value =
+        serde_json::from_str(json).map_err(|_| Failure::of(OPERATION, "The input string is not a valid JSON"))?;
+    let version = document.get("version").map_or(Some(1), Value::as_i64);
+    if version != Some(1) {
+        let version = version.map_or_else(|| "null".to_owned(), |version| version.to_string());
+        return Err(Failure::of(OPERATION, format!("Not supported version field value {version}")));
+    }
+    let mut topics = Vec::new();
+    for topic in document.get("topics").and_then(Value::as_array).into_iter().flatten() {
+        let name = topic.get("topic").and_then(Value::as_str);
+        topics.push(name.ok_or_else(|| mapping("No such field exists: \"topic\""))?.to_owned());
+    }
+    let twice = file::repeated(&topics);
+    if twice.is_empty() {
+        return Ok(topics);
+    }
+    Err(refuse(format!("List of topics to reassign contains duplicate entries: [{}]", twice.join(", "))))
+}

@@ -1,0 +1,53 @@
+use super::*;
+
+fn options(line: &str) -> Options {
+    parse(OPTIONS, &line.split_whitespace().map(str::to_owned).collect::<Vec<_>>()).unwrap()
+}
+
+fn refusal(line: &str) -> String {
+    match check(&options(line)) {
+        Err(Stop::Usage(message)) => message,
+        other => panic!("{line}: {other:?}"),
+    }
+}
+
+fn lines(line: &str) -> Vec<String> {
+    let options = options(line);
+    let Ok(wanted) = wanted(&options, PatternType::Literal) else { panic!("{line}") };
+    wanted
+        .iter()
+        .flat_map(|(p, entries)| entries.iter().map(move |e| format!("{} {} {}", p.kind, e.operation, e.permission)))
+        .collect()
+}
+
+#[test]
+fn options_that_do_not_go_together_are_refused_in_kafkas_words() {
+    for (line, message) in [
+        ("--list", "One of --bootstrap-server or --bootstrap-controller must be specified"),
+        ("--bootstrap-server a:1", "Command must include exactly one action: --list, --add, --remove. "),
+        ("--bootstrap-server a:1 --add --producer", PRODUCER),
+        ("--bootstrap-server a:1 --add --consumer --topic t", CONSUMER),
+        ("--bootstrap-server a:1 --list --producer", "Option \"[list]\" can't be used with option \"[producer]\""),
+    ] {
+        assert_eq!(refusal(line), message, "{line}");
+    }
+}
+
+#[test]
+fn the_shortcuts_are_united_where_they_speak_of_the_same_topic() {
+    assert_eq!(
+        lines("--producer --consumer --topic t --group g --allow-principal User:a"),
+        ["TOPIC READ ALLOW", "TOPIC WRITE ALLOW", "TOPIC CREATE ALLOW", "TOPIC DESCRIBE ALLOW", "GROUP READ ALLOW"]
+    );
+    assert_eq!(
+        lines("--cluster --operation alter --allow-principal User:a --deny-principal User:b"),
+        ["CLUSTER ALTER ALLOW", "CLUSTER ALTER DENY"]
+    );
+}
+
+#[test]
+fn an_operation_that_a_resource_does_not_know_is_refused() {
+    let options = options("--topic t --operation idempotentwrite --allow-principal User:a");
+    let Err(AclsError::Stop(Stop::Usage(message))) = wanted(&options, PatternType::Literal) else { panic!() };
+    assert!(message.starts_with("ResourceType TOPIC only supports operations [Read, Write, "), "{message}");
+}

@@ -1,0 +1,66 @@
+use super::*;
+use crate::ClientConfig;
+use crate::Properties;
+use logbus_wire::batch::{BatchBuilder, BuilderOptions, RecordToWrite};
+use logbus_wire::messages::share_fetch::{AcquiredRecords, ShareFetchableTopicResponse};
+
+const T: Uuid = Uuid(7);
+
+fn consumer(implicit: bool) -> ShareConsumer {
+    let mut properties = Properties::default();
+    properties.set("group.id", "g");
+    properties.set("share.acknowledgement.mode", if implicit { "implicit" } else { "explicit" });
+    let config = ShareConfig::from_properties(&properties).unwrap();
+    let cluster = Cluster::new(ClientConfig::new(vec!["127.0.0.1:1".into()]));
+    let mut consumer = ShareConsumer::subscribe(cluster, config, vec!["t".into()]);
+    consumer.names.insert(T, "t".into());
+    consumer
+}
+
+/// Two records at 0 and 1, and a gap at 2.
+fn answer() -> ShareFetchResponse {
+    let mut builder = BatchBuilder::new(BuilderOptions::default());
+    for _ in 0..2 {
+        builder.append(&RecordToWrite { value: Some(b"v"), ..Default::default() });
+    }
+    let p = PartitionData {
+        records: builder.build().unwrap().into(),
+        acquired_records: vec![AcquiredRecords { first_offset: 0, last_offset: 2, delivery_count: 1 }],
+        ..PartitionData::default()
+    };
+    let topic = ShareFetchableTopicResponse { topic_id: T, partitions: vec![p] };
+    ShareFetchResponse { responses: vec![topic], ..Default::default() }
+}
+
+#[test]
+fn what_is_not_spoken_of_is_accepted_at_the_next_poll_and_gaps_are_named() {
+    let mut consumer = consumer(true);
+    consumer.take_answer((1, BTreeMap::new(), Ok(answer()))).unwrap();
+    assert_eq!(consumer.take_ready().unwrap().len(), 1);
+    assert!(consumer.acknowledge("t", 0, 1, Acknowledge::Reject));
+    assert!(!consumer.acknowledge("t", 0, 1, Acknowledge::Accept), "it was said already");
+    consumer.accept_what_is_left();
+    let verdicts = &consumer.sessions[&1].verdicts[&(T, 0)];
+    let expected = [(0, Acknowledge::Accept), (1, Acknowledge::Reject), (2, Acknowledge::Gap)];
+    assert_eq!(*verdicts, Verdicts::from(expected));
+}
+
+#[test]
+fn nothing_is_accepted_by_itself_when_acknowledgements_are_explicit() {
+    let mut consumer = consumer(false);
+    consumer.take_answer((1, BTreeMap::new(), Ok(answer()))).unwrap();
+    consumer.take_ready().unwrap();
+    consumer.accept_what_is_left();
+    assert_eq!(consumer.sessions[&1].verdicts[&(T, 0)], Verdicts::from([(2, Acknowledge::Gap)]));
+}
+
+#[test]
+fn a_lost_session_tells_of_every_verdict_that_nobody_heard() {
+    let mut consumer = consumer(true);
+    let told = BTreeMap::from([((T, 0), Verdicts::from([(4, Acknowledge::Accept)]))]);
+    let lost = ShareFetchResponse { error_code: ErrorCode::ShareSessionNotFound.code(), ..Default::default() };
+    consumer.take_answer((1, told, Ok(lost))).unwrap();
+    let told = consumer.take_acknowledged();
+    assert_eq!((told[0].topic.as_str(), told[0].offsets.as_slice()), ("t", &[4][..]));
+    assert_eq!(told[0].error.as_ref().unwrap().0, ErrorCode::ShareSessionNotFound);
+}

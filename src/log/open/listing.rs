@@ -1,0 +1,135 @@
+//! The files of a directory that is opened: swaps are finished, leftovers removed, the rest sorted by kind.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::fs;
+use std::path::{Path, PathBuf};
+
+use super::RecoveryReport;
+use crate::error::{IoContext, LogError};
+use crate::files::{FileKind, parse_file_name, segment_file_name};
+use crate::open_files::OPEN_FILES;
+use crate::scan::{LOOKUP_CHUNK, Scanner, Step};
+use logbus_model::Offset;
+
+/// The files of a directory, by what they are.
+#[derive(Default)]
+pub(super) struct Listing {
+    /// Sizes of `.log` files by base offset.
+    pub(super) logs: BTreeMap<i64, u64>,
+    pub(super) indexes: BTreeSet<(i64, FileKind)>,
+    pub(super) snapshots: BTreeSet<i64>,
+}
+
+/// Completes or undoes a compaction that was under way (`LogLoader`): `.cleaned` files were not finished; `.swap`
+/// files were, unless a `.cleaned` file of the same run is still there, and take the place of what they cover.
+///
+/// Gives whether a file went or changed its name.
+pub(super) fn finish_swaps(dir: &Path, found: &[String], report: &mut RecoveryReport) -> Result<bool, LogError> {
+    let mut cleaned = Vec::new();
+    let mut swaps = Vec::new();
+    let mut min_cleaned = i64::MAX;
+    let mut deleted = false;
+    for name in found {
+        match parse_file_name(name) {
+            Some((_, _, "deleted")) => {
+                remove_all(vec![dir.join(name)])?;
+                deleted = true;
+            }
+            Some((offset, _, "cleaned")) => {
+                min_cleaned = min_cleaned.min(offset.0);
+                cleaned.push(dir.join(name));
+            }
+            Some((offset, kind, "swap")) => swaps.push((offset, kind, dir.join(name))),
+            _ => {}
+        }
+    }
+    if cleaned.is_empty() && swaps.is_empty() {
+        return Ok(deleted);
+    }
+    if !cleaned.is_empty() {
+        report.note(format!("removed {} files of a compaction that was not finished", cleaned.len()));
+        remove_all(cleaned)?;
+    }
+    let (undone, done): (Vec<_>, Vec<_>) = swaps.into_iter().partition(|(offset, _, _)| offset.0 >= min_cleaned);
+    remove_all(undone.into_iter().map(|(_, _, path)| path).collect())?;
+    let mut covered: Option<(Offset, Offset)> = None;
+    for (base, _, path) in done.iter().filter(|(_, kind, _)| *kind == FileKind::Log) {
+        let size = fs::metadata(path).at("stat", path)?.len();
+        let file = OPEN_FILES.with_room(|| fs::File::open(path)).at("open", path)?;
+        let mut scanner = Scanner::new(&file, path, 0, size, LOOKUP_CHUNK);
+        let mut next = *base;
+        while let Step::Entry(entry) = scanner.next()? {
+            next = entry.last_offset.next();
+        }
+        let (low, high) = covered.unwrap_or((*base, next));
+        covered = Some((low.min(*base), high.max(next)));
+    }
+    if let Some((low, high)) = covered {
+        report.note(format!("finished a compaction of the offsets {low} to {high}"));
+        for name in names(dir)? {
+            if let Some((base, kind, "")) = parse_file_name(&name)
+                && kind != FileKind::Snapshot
+                && base >= low
+                && base < high
+            {
+                remove_all(vec![dir.join(&name)])?;
+            }
+        }
+    }
+    for (base, kind, path) in done {
+        let live = dir.join(segment_file_name(base, kind));
+        fs::rename(&path, &live).at("rename", &path)?;
+    }
+    Ok(true)
+}
+
+pub(super) fn list(dir: &Path, found: Vec<String>, report: &mut RecoveryReport) -> Result<Listing, LogError> {
+    let mut listing = Listing::default();
+    for name in found {
+        let path = dir.join(&name);
+        match parse_file_name(&name) {
+            Some((base, FileKind::Log, "")) => {
+                listing.logs.insert(base.0, fs::metadata(&path).at("stat", &path)?.len());
+            }
+            Some((offset, FileKind::Snapshot, "")) => {
+                listing.snapshots.insert(offset.0);
+            }
+            Some((base, kind, "")) => {
+                listing.indexes.insert((base.0, kind));
+            }
+            // A replacement that did not come to its rename.
+            _ if name.ends_with(".tmp") => remove_all(vec![path])?,
+            _ => {}
+        }
+    }
+    let orphans: Vec<_> =
+        listing.indexes.iter().filter(|(base, _)| !listing.logs.contains_key(base)).copied().collect();
+    for (base, kind) in orphans {
+        let name = segment_file_name(Offset(base), kind);
+        report.note(format!("{name} was removed: it has no segment"));
+        remove_all(vec![dir.join(name)])?;
+        listing.indexes.remove(&(base, kind));
+    }
+    Ok(listing)
+}
+
+pub(crate) fn names(dir: &Path) -> Result<Vec<String>, LogError> {
+    let mut names = Vec::new();
+    for entry in OPEN_FILES.with_room(|| fs::read_dir(dir)).at("list", dir)? {
+        // A name that is not UTF-8 is not ours.
+        if let Ok(name) = entry.at("list", dir)?.file_name().into_string() {
+            names.push(name);
+        }
+    }
+    Ok(names)
+}
+
+pub(crate) fn remove_all(paths: Vec<PathBuf>) -> Result<(), LogError> {
+    for path in paths {
+        match fs::remove_file(&path) {
+            Err(e) if e.kind() != std::io::ErrorKind::NotFound => return Err(e).at("remove", &path),
+            _ => {}
+        }
+    }
+    Ok(())
+}

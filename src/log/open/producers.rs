@@ -1,0 +1,133 @@
+//! The state of producers at an opening: the newest good snapshot, and the batches behind it.
+
+use std::collections::BTreeSet;
+use std::fs;
+use std::ops::Bound;
+
+use super::RecoveryReport;
+use super::listing::remove_all;
+use super::segments::Recovered;
+use crate::append::read_marker;
+use crate::error::{IoContext, LogError};
+use crate::files::{FileKind, segment_file_name};
+use crate::handle::Log;
+use crate::open_files::OPEN_FILES;
+use crate::producers::ProducerStates;
+use crate::scan::{LOOKUP_CHUNK, Scanner, Step, read_entry};
+use logbus_model::{Offset, TimestampMs};
+
+impl Log {
+    pub(super) fn recover_producers(
+        &mut self,
+        mut snapshots: BTreeSet<i64>,
+        recovered: Option<Recovered>,
+        now: TimestampMs,
+        report: &mut RecoveryReport,
+    ) -> Result<(), LogError> {
+        let bases: BTreeSet<i64> = self.segments.iter().map(|s| s.base.0).collect();
+        for stale in snapshots.split_off(&self.end.0.saturating_add(1)) {
+            self.remove_snapshot(Offset(stale))?;
+        }
+        // What was rebuilt is replayed in whole, so that the transaction index is whole too.
+        let most = recovered.map_or(self.end, |r| r.from.min(self.end));
+        // Replay makes do without those beyond, but a torn one may not stay: a later start would trust its name.
+        for beyond in snapshots.range((Bound::Excluded(most.0), Bound::Unbounded)).copied().collect::<Vec<_>>() {
+            if self.read_snapshot(Offset(beyond), now, report)?.is_none() {
+                snapshots.remove(&beyond);
+            }
+        }
+        let replay_from = self.load_snapshot(&mut snapshots, most, now, report)?;
+        let newest = snapshots.last().copied();
+        for &stray in snapshots.iter().filter(|offset| !bases.contains(offset) && Some(**offset) != newest) {
+            self.remove_snapshot(Offset(stray))?;
+        }
+        self.last_snapshot = Offset(newest.unwrap_or(0));
+        let nothing_new = recovered.is_some_and(|r| replay_from >= r.from && !r.saw_producer);
+        if replay_from < self.end && !nothing_new {
+            let rebuild_txns_from = recovered.map_or(self.end, |r| r.from);
+            self.replay_producers(replay_from, rebuild_txns_from)?;
+            self.producers.expire(now, self.config.producer_id_expiration_ms);
+        }
+        Ok(())
+    }
+
+    /// Loads the newest good snapshot up to `most`; the bad ones are removed. Returns where replay begins: also below the
+    /// log start offset, for a producer is remembered by batches that DeleteRecords has only hidden, too.
+    pub(crate) fn load_snapshot(
+        &mut self,
+        snapshots: &mut BTreeSet<i64>,
+        most: Offset,
+        now: TimestampMs,
+        report: &mut RecoveryReport,
+    ) -> Result<Offset, LogError> {
+        while let Some(&offset) = snapshots.range(..=most.0).next_back() {
+            if let Some(states) = self.read_snapshot(Offset(offset), now, report)? {
+                self.producers = states;
+                self.refill_windows(Offset(offset), now)?;
+                return Ok(Offset(offset));
+            }
+            snapshots.remove(&offset);
+        }
+        Ok(self.segments.first().map_or(self.start, |segment| segment.base))
+    }
+
+    /// The state in a snapshot; one that is damaged is removed, with a note.
+    fn read_snapshot(
+        &self,
+        offset: Offset,
+        now: TimestampMs,
+        report: &mut RecoveryReport,
+    ) -> Result<Option<ProducerStates>, LogError> {
+        let name = segment_file_name(offset, FileKind::Snapshot);
+        let path = self.dir.join(&name);
+        let bytes = match OPEN_FILES.with_room(|| fs::read(&path)) {
+            Ok(bytes) => bytes,
+            // It went with a segment that was dropped.
+            Err(e) if e.kind() == std::io::ErrorKind::NotFound => return Ok(None),
+            Err(e) => return Err(e).at("read", &path),
+        };
+        match ProducerStates::from_snapshot(&bytes, now, self.config.producer_id_expiration_ms) {
+            Ok(states) => Ok(Some(states)),
+            Err(e) => {
+                report.note(format!("{name} was discarded: {e}; producer state rebuilt from the batches"));
+                self.remove_snapshot(offset)?;
+                Ok(None)
+            }
+        }
+    }
+
+    /// Replays the headers from `from` to the log's end into the producer state, and the aborted transactions whose
+    /// markers stand at or after `rebuild_txns_from` into the transaction indexes.
+    pub(crate) fn replay_producers(&mut self, from: Offset, rebuild_txns_from: Offset) -> Result<(), LogError> {
+        for i in self.segment_index(from)..self.segments.len() {
+            let segment = &self.segments[i];
+            let Some(first) = segment.entry_of(from)? else { continue };
+            let (file, path) = (segment.file()?, segment.path(FileKind::Log));
+            let mut scanner = Scanner::new(&file, &path, first.position, segment.size, 16 * LOOKUP_CHUNK);
+            loop {
+                let entry = match scanner.next()? {
+                    Step::Entry(entry) => entry,
+                    Step::End => break,
+                    Step::Torn(reason) => return Err(LogError::corrupt(&path, reason)),
+                };
+                let Some(header) = entry.header else { continue };
+                if !header.has_producer_id() || header.base_offset < from {
+                    continue;
+                }
+                let marker = if header.is_control() && entry.size <= 1 << 16 {
+                    let bytes = read_entry(&file, &path, &entry)?;
+                    read_marker(&header, &bytes).map_err(|e| LogError::corrupt(&path, e.to_string()))?
+                } else {
+                    None
+                };
+                self.replay(i, &header, marker, header.base_offset >= rebuild_txns_from)?;
+            }
+            self.segments[i].release();
+        }
+        Ok(())
+    }
+
+    pub(crate) fn remove_snapshot(&self, offset: Offset) -> Result<(), LogError> {
+        remove_all(vec![self.dir.join(segment_file_name(offset, FileKind::Snapshot))])
+    }
+}

@@ -1,0 +1,219 @@
+//! Segments that a crash may have torn: checked batch by batch, indexed anew, and cut.
+
+use super::listing::{Listing, remove_all};
+use super::{RecoveryReport, RecoverySpec};
+use crate::config::LogConfig;
+use crate::corruption::{Behind, behind};
+use crate::epochs::LeaderEpochs;
+use crate::error::{LogError, unless_full};
+use crate::files::{FileKind, segment_file_name, sync_dir};
+use crate::handle::Log;
+use crate::scan::{LOOKUP_CHUNK, LogEntry, SCAN_CHUNK, Scanner, Step};
+use crate::segment::Segment;
+use crate::txn_index::truncate_txn_index;
+use logbus_model::Offset;
+
+impl Log {
+    /// Checks what the last run may have left unfinished. Returns the first offset that was not trusted, if any, and
+    /// whether a producer with an id was seen from there on.
+    pub(super) fn recover_segments(
+        &mut self,
+        listing: &Listing,
+        spec: RecoverySpec,
+        report: &mut RecoveryReport,
+    ) -> Result<Option<Recovered>, LogError> {
+        let first_unflushed =
+            if spec.clean_shutdown { self.segments.len() } else { self.segment_index(spec.trusted()) };
+        let mut recovered: Option<Recovered> = None;
+        let epochs_before = self.epochs.entries().to_vec();
+        let mut i = 0;
+        while i < self.segments.len() {
+            let later = self.segments.get(i + 1).filter(|later| later.size > 0).map(|later| later.base);
+            let segment = &mut self.segments[i];
+            let missing = |kind| segment.size > 0 && !listing.indexes.contains(&(segment.base.0, kind));
+            let (no_offsets, no_times) = (missing(FileKind::OffsetIndex), missing(FileKind::TimeIndex));
+            let was_sealed = i + 1 < listing.logs.len();
+            if (i < first_unflushed && !no_offsets && !no_times) || segment.size == 0 {
+                i += 1;
+                continue;
+            }
+            // The written segment's index is in memory while a broker runs, so its lack is no surprise after a crash.
+            if (no_offsets || no_times) && (was_sealed || spec.clean_shutdown) {
+                let kind = if no_offsets { FileKind::OffsetIndex } else { FileKind::TimeIndex };
+                report.note(format!("{} was missing: rebuilt", segment_file_name(segment.base, kind)));
+            }
+            let trusted = if no_offsets || no_times { Offset::ZERO } else { spec.trusted() };
+            let cut = Cut { only_torn: spec.only_torn, later };
+            let scan = recover_segment(segment, trusted, &self.config, &mut self.epochs, cut, report)?;
+            let recovered = recovered.get_or_insert(Recovered { from: scan.from, saw_producer: false });
+            recovered.saw_producer |= scan.saw_producer;
+            if i + 1 < self.segments.len()
+                && let Some(reason) = scan.torn
+            {
+                let later = self.segments.split_off(i + 1);
+                report.note(format!("dropped {} later segments: they follow a broken batch ({reason})", later.len()));
+                for mut segment in later {
+                    report.truncated_bytes += segment.size;
+                    remove_all(segment.retire()?)?;
+                }
+                sync_dir(&self.dir)?;
+            }
+            i += 1;
+        }
+        if let Some((_, sealed)) = self.segments.split_last() {
+            self.has_left_indexes = sealed.iter().any(Segment::is_unsealed);
+        }
+        if self.epochs.entries() != epochs_before {
+            self.epochs.write()?;
+        }
+        Ok(recovered)
+    }
+}
+
+#[derive(Clone, Copy)]
+pub(super) struct Recovered {
+    pub(super) from: Offset,
+    pub(super) saw_producer: bool,
+}
+
+/// What may be cut off.
+#[derive(Clone, Copy)]
+struct Cut {
+    /// Only what a crash tore.
+    only_torn: bool,
+    /// Where the next segment begins, if one follows.
+    later: Option<Offset>,
+}
+
+impl Cut {
+    /// Looks at a batch that is not sound, at the end of what is.
+    fn check(self, segment: &Segment, good: u64, next: Offset, reason: &str) -> Result<(), LogError> {
+        if !self.only_torn {
+            return Ok(());
+        }
+        let (file, path) = (segment.file()?, segment.path(FileKind::Log));
+        let behind = match behind(&file, &path, good, segment.size, next)? {
+            Behind::Sound(position) => format!("at position {position}"),
+            Behind::Nothing { whole: true } if self.later.is_some() => "in later segments".to_owned(),
+            Behind::Nothing { .. } => return Ok(()),
+        };
+        Err(LogError::corrupt(
+            &path,
+            format!("the batch at position {good}, offset {next}, is damaged ({reason}); sound ones follow {behind}"),
+        ))
+    }
+}
+
+struct SegmentScan {
+    from: Offset,
+    saw_producer: bool,
+    torn: Option<String>,
+}
+
+/// Verifies a segment from the last indexed batch below `trusted` on, rebuilds what indexes it from there, and cuts
+/// what is not a good batch.
+fn recover_segment(
+    segment: &mut Segment,
+    trusted: Offset,
+    config: &LogConfig,
+    epochs: &mut LeaderEpochs,
+    cut: Cut,
+    report: &mut RecoveryReport,
+) -> Result<SegmentScan, LogError> {
+    let mut torn = None;
+    let boundary = if trusted > segment.base { segment.flushed_boundary(trusted)? } else { None };
+    if let Some(boundary) = boundary.filter(|b| u64::from(b.position) < segment.size) {
+        let position = u64::from(boundary.position);
+        let (file, path) = (segment.file()?, segment.path(FileKind::Log));
+        let at = Scanner::new(&file, &path, position, segment.size, LOOKUP_CHUNK).next()?;
+        let expected = segment.base + i64::from(boundary.offset);
+        if matches!(at, Step::Entry(entry) if entry.last_offset == expected) {
+            let scan = scan_segment(segment, (position, trusted), config, epochs, cut, report)?;
+            if segment.next_offset()? >= trusted {
+                return Ok(scan);
+            }
+            report.note(format!(
+                "{} ends before {trusted}, which was said to be written: the checkpoint is not trusted, the segment is scanned in whole",
+                segment_file_name(segment.base, FileKind::Log)
+            ));
+            torn = scan.torn;
+        }
+    }
+    let base = segment.base;
+    let scan = scan_segment(segment, (0, base), config, epochs, cut, report)?;
+    // What the first scan cut off, the second does not see; and what follows it must go all the same.
+    Ok(SegmentScan { torn: scan.torn.or(torn), ..scan })
+}
+
+fn scan_segment(
+    segment: &mut Segment,
+    (position, from): (u64, Offset),
+    config: &LogConfig,
+    epochs: &mut LeaderEpochs,
+    cut: Cut,
+    report: &mut RecoveryReport,
+) -> Result<SegmentScan, LogError> {
+    segment.reset_indexes(position, config)?;
+    segment.has_aborted = truncate_txn_index(&segment.path(FileKind::TxnIndex), from)?;
+    let (file, path) = (segment.file()?, segment.path(FileKind::Log));
+    let chunk = SCAN_CHUNK.min(segment.size as usize).max(LOOKUP_CHUNK);
+    let mut scanner = Scanner::new(&file, &path, position, segment.size, chunk);
+    let mut expected = segment.base;
+    let mut scan = SegmentScan { from, saw_producer: false, torn: None };
+    let mut good = position;
+    loop {
+        let entry = match scanner.next()? {
+            Step::Entry(entry) => entry,
+            Step::End => break,
+            Step::Torn(reason) => {
+                scan.torn = Some(reason);
+                break;
+            }
+        };
+        // No checksum covers the offset of a batch. Of an old compressed message only the last is known.
+        let is_early = entry.last_offset < expected || (entry.header.is_some() && entry.base_offset < expected);
+        let is_late = cut.later.is_some_and(|later| entry.last_offset >= later);
+        if is_early || is_late || !segment.can_hold(entry.last_offset) {
+            scan.torn = Some(format!("offset {} after {}", entry.base_offset, expected + -1));
+            break;
+        }
+        if !scanner.checksum_matches(&entry)? {
+            scan.torn = Some("its checksum does not match".to_owned());
+            break;
+        }
+        if entry.base_offset > expected && overtakes_the_next(&mut scanner, &entry)? {
+            scan.torn = Some(format!("offset {} after {}, and less after that", entry.base_offset, expected + -1));
+            break;
+        }
+        segment.note(&entry, config.index_interval_bytes);
+        if let Some(header) = entry.header {
+            epochs.found(header.leader_epoch, header.base_offset);
+            scan.saw_producer |= header.has_producer_id();
+        }
+        expected = entry.last_offset.next();
+        good = entry.end();
+    }
+    report.scanned_bytes += good - position;
+    if let Some(reason) = &scan.torn {
+        cut.check(segment, good, expected, reason)?;
+        let lost = segment.size - good;
+        report.truncated_bytes += lost;
+        report.note(format!(
+            "{} was cut at position {good}, {lost} bytes from its end, at offset {expected}: {reason}",
+            segment_file_name(segment.base, FileKind::Log),
+        ));
+        segment.cut_file(good)?;
+    }
+    segment.unchecked = 0..position;
+    // Where there is no room for the indexes they stay in memory.
+    unless_full(segment.seal())?;
+    segment.release();
+    Ok(scan)
+}
+
+/// Whether an entry that leaves a gap before it reaches beyond the one behind it. Compaction leaves gaps, and no such.
+fn overtakes_the_next(scanner: &mut Scanner<'_>, entry: &LogEntry) -> Result<bool, LogError> {
+    let next = scanner.next()?;
+    scanner.rewind_to(entry.end());
+    Ok(matches!(next, Step::Entry(next) if next.last_offset <= entry.last_offset))
+}

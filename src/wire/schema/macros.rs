@@ -1,0 +1,185 @@
+//! The macro that declares a message once and yields its struct, default, encoding, decoding and JSON.
+//!
+//! A field is `name: Type [versions; null versions; tag N versions] = default,` with versions in Kafka's own notation,
+//! `3+` or `0-8`. Without brackets a field is in every version, never null and not tagged.
+
+/// Reads what stands in a field's brackets.
+macro_rules! field {
+    () => { field!(0+) };
+    ($from:literal $(+)? $(- $to:literal)?
+        $(; null $nf:literal $(+)? $(- $nt:literal)?)?
+        $(; tag $tag:literal $tf:literal $(+)? $(- $tt:literal)?)?
+    ) => {
+        $crate::schema::Field {
+            versions: $crate::schema::Versions { from: $from, to: field!(@to $($to)?) },
+            nullable: field!(@null $($nf, $($nt)?)?),
+            tag: field!(@tag $($tag, $tf, $($tt)?)?),
+        }
+    };
+    (@to) => { i16::MAX };
+    (@to $to:literal) => { $to };
+    (@null) => { $crate::schema::Versions::NEVER };
+    (@null $nf:literal, $($nt:literal)?) => { $crate::schema::Versions { from: $nf, to: field!(@to $($nt)?) } };
+    (@tag) => { None };
+    (@tag $tag:literal, $tf:literal, $($tt:literal)?) => {
+        Some(($tag, $crate::schema::Versions { from: $tf, to: field!(@to $($tt)?) }))
+    };
+}
+
+/// A field's default: what is given, or the type's own.
+macro_rules! default {
+    ($ty:ty) => {
+        <$ty as Default>::default()
+    };
+    ($ty:ty, $value:expr) => {
+        $value
+    };
+}
+
+/// Declares structs of one message. See the module's documentation for the form of a field.
+macro_rules! structs {
+    ($($name:ident {
+        $($field:ident : $ty:ty $([ $($spec:tt)* ])? $(= $value:expr)?,)*
+    })*) => {$(
+        #[derive(Clone, Debug, PartialEq)]
+        #[allow(missing_docs)] // names and meanings are those of Kafka's schema
+        pub struct $name { $(pub $field: $ty,)* }
+
+        impl Default for $name {
+            fn default() -> Self {
+                $name { $($field: default!($ty $(, $value)?),)* }
+            }
+        }
+
+        #[allow(unused_variables, unused_mut, clippy::float_cmp)]
+        impl $crate::schema::Wire for $name {
+            fn encode(&self, out: &mut $crate::codec::Writer, ctx: $crate::schema::Ctx) {
+                use $crate::codec::Put as _;
+                let $crate::schema::Ctx { version, flexible, .. } = ctx;
+                $({
+                    const FIELD: $crate::schema::Field = field!($($($spec)*)?);
+                    if FIELD.inline(version) {
+                        $crate::schema::Wire::encode(&self.$field, out, FIELD.ctx(version, flexible));
+                    }
+                })*
+                if flexible {
+                    let mut tagged: Vec<(u32, $crate::codec::Writer)> = Vec::new();
+                    $({
+                        const FIELD: $crate::schema::Field = field!($($($spec)*)?);
+                        if let Some((tag, versions)) = FIELD.tag
+                            && versions.has(version)
+                            && self.$field != default!($ty $(, $value)?)
+                        {
+                            let mut body = $crate::codec::Writer::new();
+                            $crate::schema::Wire::encode(&self.$field, &mut body, FIELD.ctx(version, flexible));
+                            tagged.push((tag, body));
+                        }
+                    })*
+                    if tagged.is_empty() {
+                        out.put(&[0]);
+                    } else {
+                        $crate::schema::put_tagged(out, tagged);
+                    }
+                }
+            }
+
+            fn decode(
+                input: &mut $crate::codec::Reader,
+                ctx: $crate::schema::Ctx,
+            ) -> Result<Self, $crate::codec::DecodeError> {
+                let $crate::schema::Ctx { version, flexible, .. } = ctx;
+                let mut value = Self::default();
+                $({
+                    const FIELD: $crate::schema::Field = field!($($($spec)*)?);
+                    if FIELD.inline(version) {
+                        value.$field = $crate::schema::Wire::decode(input, FIELD.ctx(version, flexible))?;
+                    }
+                })*
+                if flexible {
+                    $crate::schema::read_tagged(input, &mut |tag, body| {
+                        $({
+                            const FIELD: $crate::schema::Field = field!($($($spec)*)?);
+                            if let Some((own, versions)) = FIELD.tag
+                                && own == tag
+                                && versions.has(version)
+                            {
+                                value.$field = $crate::schema::Wire::decode(body, FIELD.ctx(version, flexible))?;
+                            }
+                        })*
+                        Ok(())
+                    })?;
+                }
+                Ok(value)
+            }
+
+            fn json(&self, ctx: $crate::schema::Ctx) -> serde_json::Value {
+                let $crate::schema::Ctx { version, flexible, .. } = ctx;
+                let mut map = serde_json::Map::new();
+                $({
+                    const FIELD: $crate::schema::Field = field!($($($spec)*)?);
+                    if FIELD.inline(version)
+                        || (FIELD.tagged(version) && self.$field != default!($ty $(, $value)?))
+                    {
+                        $crate::schema::put_json(&mut map, stringify!($field), &self.$field, FIELD.ctx(version, flexible));
+                    }
+                })*
+                serde_json::Value::Object(map)
+            }
+
+            fn error_codes(&self, _: bool, tell: &mut dyn FnMut(i16)) {
+                $($crate::schema::Wire::error_codes(
+                    &self.$field,
+                    const { $crate::schema::names_error(stringify!($field)) },
+                    tell,
+                );)*
+            }
+        }
+
+        impl $crate::schema::Nullable for $name {
+            fn encode_opt(value: Option<&Self>, out: &mut $crate::codec::Writer, ctx: $crate::schema::Ctx) {
+                use $crate::codec::Put as _;
+                match value {
+                    Some(value) => {
+                        out.put(&[1]);
+                        $crate::schema::Wire::encode(value, out, ctx);
+                    }
+                    None => out.put(if ctx.tagged { &[0] } else { &[0xff] }),
+                }
+            }
+            fn decode_opt(
+                input: &mut $crate::codec::Reader,
+                ctx: $crate::schema::Ctx,
+            ) -> Result<Option<Self>, $crate::codec::DecodeError> {
+                if input.i8()? < i8::from(ctx.tagged) {
+                    return Ok(None);
+                }
+                <Self as $crate::schema::Wire>::decode(input, ctx).map(Some)
+            }
+        }
+    )*};
+}
+
+/// Declares one top-level message: its name, versions, first flexible version, and its structs.
+macro_rules! message {
+    ($name:ident versions $from:literal - $to:literal flexible $flexible:expr; $($structs:tt)*) => {
+        structs! { $($structs)* }
+
+        impl $crate::schema::Message for $name {
+            const NAME: &'static str = stringify!($name);
+            const VERSIONS: std::ops::RangeInclusive<i16> = $from..=$to;
+            const FLEXIBLE_FROM: i16 = $flexible;
+        }
+    };
+}
+
+/// Declares an API: key, request and response.
+macro_rules! api {
+    ($key:ident; $request:ident -> $response:ident) => {
+        impl $crate::schema::Request for $request {
+            const KEY: $crate::api::ApiKey = $crate::api::ApiKey::$key;
+            type Response = $response;
+        }
+    };
+}
+
+pub(crate) use {api, default, field, message, structs};

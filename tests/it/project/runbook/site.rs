@@ -1,0 +1,110 @@
+//! A cluster with Kafka's names on a PATH, and commands that keep running on it.
+
+use super::*;
+
+/// A cluster, and a shell beside it.
+pub(super) struct Site {
+    pub(super) bootstrap: String,
+    pub(super) data: PathBuf,
+    pub(super) directory: tempfile::TempDir,
+}
+
+impl Site {
+    pub(super) fn new(bootstrap: String, data: PathBuf) -> Site {
+        let directory = tempfile::tempdir().unwrap();
+        let links = directory.path().join("bin");
+        fs::create_dir(&links).unwrap();
+        std::os::unix::fs::symlink(logbus_bin(), links.join("logbus")).unwrap();
+        for tool in logbus::cli::kafka::names() {
+            for name in [tool.to_owned(), format!("{tool}.sh")] {
+                std::os::unix::fs::symlink(logbus_bin(), links.join(name)).unwrap();
+            }
+        }
+        Site { bootstrap, data, directory }
+    }
+
+    /// The line as a shell would run it, with this cluster's address and directory for those of the documents.
+    pub(super) fn shell(&self, line: &str) -> Command {
+        let line = line.replace("localhost:9092", &self.bootstrap).replace('…', &self.data.display().to_string());
+        let path = std::env::var("PATH").unwrap_or_default();
+        let mut command = Command::new("sh");
+        command.arg("-c").arg(format!("exec {line}")).current_dir(self.directory.path());
+        command.env("PATH", format!("{}:{path}", self.directory.path().join("bin").display()));
+        command.env("LOGBUS_BOOTSTRAP_SERVER", &self.bootstrap);
+        command
+    }
+
+    pub(super) fn run(&self, line: &str) -> Ran {
+        ran(self.shell(line).stdin(Stdio::null()).output().unwrap())
+    }
+
+    /// Runs a line that must go well, and gives what it says.
+    pub(super) fn done(&self, line: &str) -> Ran {
+        let ran = self.run(line);
+        assert_eq!(ran.code, 0, "{line}\n{}{}", ran.out, ran.err);
+        ran
+    }
+
+    pub(super) fn feed(&self, line: &str, input: &str) -> Ran {
+        feed(&mut self.shell(line), input)
+    }
+
+    pub(super) fn json(&self, line: &str) -> Value {
+        let document: Value = serde_json::from_str(&self.done(&format!("{line} -o json")).out).unwrap();
+        document["data"].clone()
+    }
+
+    /// Every record of a topic, as `logbus consume` has it in JSON.
+    pub(super) fn records(&self, topic: &str) -> Vec<Value> {
+        let read = self.done(&format!("logbus consume {topic} --from-beginning --until end -f json --quiet"));
+        read.out.lines().map(|line| serde_json::from_str(line).unwrap()).collect()
+    }
+
+    /// The first segment of the lowest partition that has records.
+    pub(super) fn segment(&self, topic: &str) -> PathBuf {
+        let files = (0..6).map(|p| self.data.join(format!("{topic}-{p}/00000000000000000000.log")));
+        let mut written = files.filter(|file| fs::metadata(file).is_ok_and(|meta| meta.len() > 0));
+        written.next().unwrap_or_else(|| panic!("no partition of {topic} has records"))
+    }
+}
+
+/// A tool that runs until it is told to stop.
+pub(super) struct Running {
+    pub(super) child: Child,
+    pub(super) out: Arc<Mutex<String>>,
+    pub(super) err: Arc<Mutex<String>>,
+}
+
+impl Running {
+    pub(super) fn start(mut command: Command) -> Running {
+        let mut child = command.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
+        let out = collect(child.stdout.take().unwrap());
+        let err = collect(child.stderr.take().unwrap());
+        Running { child, out, err }
+    }
+
+    pub(super) fn lines(&self) -> Vec<String> {
+        self.out.lock().unwrap().lines().map(str::to_owned).collect()
+    }
+
+    pub(super) fn wait_for_lines(&self, count: usize) -> Vec<String> {
+        let came = wait_until(|| self.lines().len() >= count);
+        assert!(came, "{count} lines awaited, came:\n{}{}", self.out.lock().unwrap(), self.err.lock().unwrap());
+        self.lines()
+    }
+
+    /// Ctrl-C.
+    pub(super) fn interrupt(mut self) -> (Option<i32>, String) {
+        let pid = rustix::process::Pid::from_raw(self.child.id().cast_signed()).unwrap();
+        rustix::process::kill_process(pid, rustix::process::Signal::INT).unwrap();
+        let status = wait_for_exit(&mut self.child).expect("Ctrl-C ends it");
+        (status.code(), whole(&self.err))
+    }
+}
+
+impl Drop for Running {
+    fn drop(&mut self) {
+        let _ = self.child.kill();
+        let _ = self.child.wait();
+    }
+}

@@ -1,0 +1,109 @@
+//! Certificates that are replaced while a broker runs.
+
+use super::*;
+
+/// An authority of a test's own.
+pub(super) struct Authority {
+    directory: tempfile::TempDir,
+}
+
+impl Authority {
+    /// Makes one; `None`, and a line on stderr, without openssl.
+    pub(super) fn new(test: &str) -> Option<Authority> {
+        if Command::new("openssl").arg("version").output().is_err() {
+            skip(test, "no openssl");
+            return None;
+        }
+        let authority = Authority { directory: tempfile::tempdir().unwrap() };
+        authority.openssl("req -x509 -days 30 -subj /CN=Other -keyout ca.key -out ca.pem");
+        Some(authority)
+    }
+
+    pub(super) fn path(&self, name: &str) -> String {
+        self.directory.path().join(name).display().to_string()
+    }
+
+    pub(super) fn openssl(&self, words: &str) {
+        let key = "-newkey ec -pkeyopt ec_paramgen_curve:prime256v1 -nodes";
+        let words = if words.starts_with("req") { format!("{words} {key}") } else { words.to_owned() };
+        let mut command = Command::new("openssl");
+        let ran = ran(command.args(words.split(' ')).current_dir(self.directory.path()).output().unwrap());
+        assert_eq!(ran.code, 0, "{words}\n{}", ran.err);
+    }
+
+    /// The path of a PEM file with a new key, its certificate for `localhost`, and the authority's.
+    pub(super) fn sign(&self, file: &str, owner: &str, days: u32) -> String {
+        fs::write(self.path("names"), "subjectAltName=DNS:localhost,IP:127.0.0.1\n").unwrap();
+        self.openssl(&format!("req -subj /O=Test/CN={owner} -keyout {file}.key -out {file}.csr"));
+        self.openssl(&format!(
+            "x509 -req -in {file}.csr -CA ca.pem -CAkey ca.key -CAcreateserial -days {days} -extfile names -out {file}.crt"
+        ));
+        let parts = [format!("{file}.key"), format!("{file}.crt"), "ca.pem".to_owned()];
+        let text: String = parts.iter().map(|part| fs::read_to_string(self.path(part)).unwrap()).collect();
+        fs::write(self.path(&format!("{file}.pem")), text).unwrap();
+        self.path(&format!("{file}.pem"))
+    }
+}
+
+/// The first certificate of a PEM file.
+fn certificate_in(file: &str) -> String {
+    let text = fs::read_to_string(file).unwrap();
+    let from = text.find("-----BEGIN CERTIFICATE").unwrap();
+    text[from..].split("-----END").next().unwrap().to_owned()
+}
+
+/// Whether new connections are shown the first certificate of a file.
+fn shows(port: u16, file: &str) -> bool {
+    let shown = feed(Command::new("openssl").args(["s_client", "-connect", &format!("localhost:{port}")]), "");
+    shown.out.contains(&certificate_in(file))
+}
+
+#[test]
+fn certificates_are_replaced_while_clients_stay_connected() {
+    let Some(authority) = Authority::new("certificates_are_replaced_while_clients_stay_connected") else { return };
+    let [first, second, third] = ["first", "second", "third"].map(|name| authority.sign(name, "broker", 30));
+    let other = authority.sign("other", "somebody", 30);
+    let store_file = authority.path("store.pem");
+    let put = |file: &str| {
+        // As tools that renew certificates do it.
+        fs::copy(file, authority.path("store.new")).unwrap();
+        fs::rename(authority.path("store.new"), &store_file).unwrap();
+    };
+    put(&first);
+    let port = free_port();
+    let roots = store("", "truststore", &authority.path("ca.pem"));
+    let node = Node::start(&lone(&[("SSL", "SSL", port)], &(store("", "keystore", &store_file) + &roots)));
+    let properties = format!("security.protocol=SSL\n{roots}");
+    wait_for(port, &properties);
+    assert!(shows(port, &first));
+
+    let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(1).enable_all().build().unwrap();
+    let config = Properties::parse(properties.as_bytes()).unwrap();
+    let config = ClientConfig::from_properties(Some(&format!("localhost:{port}")), &config).unwrap();
+    let open = runtime.block_on(Connection::open(&config.bootstrap[0], &config)).unwrap();
+    let still_answers = || runtime.block_on(open.send(&MetadataRequest::default())).is_ok();
+
+    put(&second);
+    assert!(wait_until(|| shows(port, &second)), "{}", node.log());
+    assert!(still_answers());
+
+    // One that cannot be read, and one of somebody else, leave the old one in force.
+    fs::write(&store_file, "nothing").unwrap();
+    node.says("the old ones stay in force");
+    assert!(shows(port, &second) && still_answers());
+    put(&other);
+    node.says("ssl.allow.dn.changes=true would take it");
+    assert!(shows(port, &second));
+    assert_eq!(node.log().matches("the old ones stay in force").count(), 2, "each is told once");
+
+    let setting = format!("listener.name.ssl.ssl.keystore.location={third}");
+    let address = format!("localhost:{port}");
+    let file = tempfile::NamedTempFile::new().unwrap();
+    fs::write(file.path(), &properties).unwrap();
+    let mut alter = logbus(["kafka-configs", "--bootstrap-server", &address, "--alter", "--entity-type", "brokers"]);
+    alter.args(["--entity-name", "1", "--add-config", &setting, "--command-config"]).arg(file.path());
+    let altered = ran(alter.output().unwrap());
+    assert_eq!(altered.code, 0, "{altered:?}");
+    assert!(wait_until(|| shows(port, &third)), "{}", node.log());
+    assert!(still_answers());
+}
