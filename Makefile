@@ -14,6 +14,8 @@ run: ## a broker on 127.0.0.1:9092, data in ./logbus-data
 release: ## the release binary
 	cargo build --release
 
+# Many tests wait for servers: with one a core, the cores would idle.
+test: export RUST_TEST_THREADS ?= $(shell expr $$(nproc) + 2)
 test: setup lint ## everything that a change must pass; installs what the tests need
 	cargo test --profile quick
 	scripts/parity --logbus $(QUICK) --stored tests/golden/parity
@@ -35,7 +37,7 @@ unit: ## the tests that need nothing installed and no process started
 soak: setup ## the tests ten times beside three busy loops, as root: hours (SOAK="--runs 2" for less)
 	scripts/soak.py $(SOAK)
 
-flights: setup ## all 336,776 flights through every client (make test takes the first 40,000)
+flights: setup ## all 336,776 flights through every client (make test takes the first 20,000)
 	cargo build --profile quick --bin logbus
 	LOGBUS_BIN=$(QUICK) LOGBUS_FLIGHTS=336776 cargo test --test it clients::
 

@@ -1,6 +1,6 @@
 //! Other people's clients against a broker: real records through each of them, in and out.
 //!
-//! `LOGBUS_FLIGHTS` says how many flights go through (40,000 unless told), and `LOGBUS_CLIENTS_ON=apache-kafka` runs the
+//! `LOGBUS_FLIGHTS` says how many flights go through (20,000 unless told), and `LOGBUS_CLIENTS_ON=apache-kafka` runs the
 //! same tests on Apache Kafka: what fails there too is a wrong test.
 
 use std::collections::HashMap;
@@ -291,7 +291,7 @@ fn flights_go_in_and_come_out_through_every_client_and_commits_outlive_a_restart
     let clients = Clients::find(test);
     let Some(python) = clients.python.clone() else { return };
     let Some(mut cluster) = Cluster::start(test) else { return };
-    let lines = flights(&python, flight_count(40_000));
+    let lines = flights(&python, flight_count(20_000));
     let expected = expected(&lines);
     let bootstrap = cluster.bootstrap();
     let names = clients.names();

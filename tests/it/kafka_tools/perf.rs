@@ -106,7 +106,7 @@ fn a_producer_test_that_cannot_deliver_says_so_once_and_fails() {
     let at = broker.bootstrap();
     let words = "--num-records 1000 --record-size 10 --throughput -1";
     let missing = run(&format!(
-        "kafka-producer-perf-test --bootstrap-server {at} --topic nothing {words} --command-property default.api.timeout.ms=300"
+        "kafka-producer-perf-test --bootstrap-server {at} --topic nothing {words} --command-property max.block.ms=300"
     ));
     assert_eq!((missing.code, missing.err.lines().count()), (1, 1), "{}", missing.err);
     assert!(missing.out.starts_with("0 records sent, "), "{}", missing.out);

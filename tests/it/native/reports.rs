@@ -127,7 +127,8 @@ fn a_topic_that_clients_still_write_to_is_told_of_and_looked_for_again() {
         let (stop, bootstrap) = (stop.clone(), broker.bootstrap());
         move || {
             while !stop.load(Relaxed) {
-                feed(&mut logbus(["produce", "busy", "-b", &bootstrap]), "x\n");
+                // A record for a partition that the topic no longer has would be tried for two minutes.
+                feed(&mut logbus(["produce", "busy", "-p", "0", "-b", &bootstrap]), "x\n");
             }
         }
     });
