@@ -218,7 +218,8 @@ pub fn main(args: impl IntoIterator<Item = OsString>) -> ExitCode {
     if args.get(1).is_some_and(|word| word == complete::NAME) {
         return complete::run(&args[2..]);
     }
-    let parsed = command().try_get_matches_from(&args).and_then(|m| Ok((Cli::from_arg_matches(&m)?, m)));
+    let mut grammar = command();
+    let parsed = grammar.try_get_matches_from_mut(&args).and_then(|m| Ok((Cli::from_arg_matches(&m)?, m)));
     let (cli, matches) = match parsed {
         Ok(parsed) => parsed,
         Err(e) => return wrong_words(&args, &e),
@@ -239,7 +240,7 @@ pub fn main(args: impl IntoIterator<Item = OsString>) -> ExitCode {
             },
         });
     }
-    match proof::run(looks(&matches), || command.run()) {
+    match proof::run(looks(&grammar, &matches), || command.run()) {
         Ok(exit) => exit.into(),
         Err(e) => e.or_help_of(&command_of(&args)).report(),
     }
@@ -251,9 +252,11 @@ fn interval(matches: &ArgMatches) -> Option<Duration> {
     own.or_else(|| interval(matches.subcommand()?.1))
 }
 
-/// Whether the command only looks: those can be watched.
-fn looks(matches: &ArgMatches) -> bool {
-    matches.try_contains_id(watch::OPTION).is_ok() || matches.subcommand().is_some_and(|(_, below)| looks(below))
+/// Whether the command only looks: those can be watched. The grammar is asked, as matches know their options in debug builds only.
+fn looks(grammar: &clap::Command, matches: &ArgMatches) -> bool {
+    let below = matches.subcommand().and_then(|(name, matches)| Some((grammar.find_subcommand(name)?, matches)));
+    grammar.get_arguments().any(|option| option.get_id() == watch::OPTION)
+        || below.is_some_and(|(grammar, matches)| looks(grammar, matches))
 }
 
 /// Says what is wrong with a command line in one line and a hint; prints the help that was asked for.
@@ -313,6 +316,17 @@ mod tests {
     #[test]
     fn the_command_table_is_consistent() {
         command().debug_assert();
+    }
+
+    #[test]
+    fn a_command_that_changes_something_does_not_count_as_one_that_looks() {
+        let only_looks = |words: &str| {
+            let mut grammar = command();
+            let matches = grammar.try_get_matches_from_mut(words.split(' ')).unwrap();
+            looks(&grammar, &matches)
+        };
+        assert!(only_looks("logbus topics list") && only_looks("logbus groups describe g"));
+        assert!(!only_looks("logbus topics create t") && !only_looks("logbus produce t"));
     }
 
     #[test]
