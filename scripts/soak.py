@@ -30,7 +30,9 @@ def suite() -> str:
             logbus = os.environ.get("LOGBUS_BIN", program["executable"])
             steps.append(["scripts/parity", "--logbus", logbus, "--stored", "tests/golden/parity"])
     lines = [f"{shlex.join(step)} || red=1" for step in sorted(steps)]
-    return "\n".join(["ip link set lo up || exit", "red=0", *lines, "exit $red"])
+    # As many at once as `make test`, and each time beside other tests. Shuffling is not stable yet in the test runner.
+    order = f"export RUST_TEST_THREADS={(os.cpu_count() or 1) + 2} RUST_TEST_SHUFFLE=1 RUSTC_BOOTSTRAP=1"
+    return "\n".join(["ip link set lo up || exit", order, "red=0", *lines, "exit $red"])
 
 
 def is_green(script: str, log: Path) -> bool:

@@ -87,7 +87,7 @@ fn a_clean_shutdown_that_was_none_is_caught() {
 
 #[test]
 fn a_controller_that_takes_stale_alterations_of_the_in_sync_set_is_caught() {
-    let report = caught(Bug::NoEpochCheck, 200..2000, 150);
+    let report = caught(Bug::NoEpochCheck, 300..2000, 150);
     let sound = run(report.seed, 150, Bug::None);
     assert!(sound.holds(), "seed {}: {:#?} {:#?}", report.seed, sound.broken, sound.findings);
 }

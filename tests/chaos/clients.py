@@ -9,10 +9,10 @@ import threading
 import time
 from collections import Counter
 
+import shell
 from shell import wait_until
 
 HERE = os.path.dirname(os.path.abspath(__file__))
-# The Java client is compiled first, which takes long on a busy machine.
 START_SECONDS = 240
 PROGRESS_SECONDS = 60
 FLUSH_SECONDS = 150
@@ -79,9 +79,7 @@ class Clients:
         script = os.path.join(HERE, "rdkafka_client.py")
         self.programs.append(Program("rdkafka", [sys.executable, script, *options("rdkafka")], home))
         if java:
-            command = ["java", "-Xmx256m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", "-cp", java]
-            source = os.path.join(HERE, "java", "ChaosClient.java")
-            self.programs.append(Program("java", [*command, source, *options("java")], home))
+            self.programs.append(Program("java", [*shell.java(java, "ChaosClient"), *options("java")], home))
         self.expected = 3 + (4 if java else 0)
 
     def progress(self):

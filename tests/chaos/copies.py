@@ -18,6 +18,7 @@ import time
 from collections import Counter
 from typing import TYPE_CHECKING
 
+import shell
 from confluent_kafka import OFFSET_BEGINNING, Consumer, Producer, TopicPartition
 from copier import seen_in
 from shell import wait_until
@@ -40,13 +41,6 @@ HELD_SECONDS = 8
 STANDS_STILL_SECONDS = 60
 
 
-def compiled(libraries: str, home: str) -> str:
-    """The Java copier's classes: one that is born often must not be compiled each time."""
-    classes = os.path.join(home, "classes")
-    subprocess.run(["javac", "-cp", libraries, "-d", classes, os.path.join(HERE, "java", "Copier.java")], check=True)
-    return classes
-
-
 class Copies:
     """The producer, the copiers and the reader."""
 
@@ -56,7 +50,7 @@ class Copies:
         self.home = home
         self.seed = seed
         self.rate = rate
-        self.java = f"{java}{os.pathsep}{compiled(java, home)}" if java else None
+        self.java = shell.java(java, "Copier") if java else None
         self.event_files: list[str] = []
         self.acked = 0
         self.killed = 0
@@ -108,8 +102,7 @@ class Copies:
         words = [self.bootstrap, path, str(self.seed), TOPICS[stage], TOPICS[stage + 1], name, life]
         program = [sys.executable, os.path.join(HERE, "copier.py")]
         if stage == 1 and self.java:
-            program = ["java", "-Xmx256m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", "-cp", self.java]
-            program.append("Copier")
+            program = self.java
         # One that is killed or fenced is no fault: whether any works is seen by what arrives.
         with open(os.path.join(self.home, f"{name}.err"), "ab") as errors:
             return subprocess.Popen([*program, *words], stdin=subprocess.DEVNULL, stdout=errors, stderr=errors)

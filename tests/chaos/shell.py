@@ -13,6 +13,13 @@ def run(command):
     return done.stdout
 
 
+def java(libraries, name):
+    """The command of a program of the folder `java`."""
+    here = os.path.dirname(os.path.abspath(__file__))
+    classes = run([os.path.join(here, "../../scripts/java-classes"), os.path.join(here, "java", f"{name}.java")]).strip()
+    return ["java", "-Xmx256m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", "-cp", f"{libraries}:{classes}", name]
+
+
 def wait_until(holds, seconds, pause=0.1):
     """Polls until a condition holds; whether it did in time. Where many share the cores, a second lasts longer."""
     left, since = seconds, time.monotonic()

@@ -156,7 +156,7 @@ fn try_one(dir: &Path, whole: &Whole, at: usize, torn: Torn, recovery: RecoveryS
     put(dir.join(&whole.snapshot.0), Some(&whole.snapshot.1));
 
     // Zeros may be what stood there.
-    let intact = bytes.iter().zip(&whole.log).take_while(|(left, was)| left == was).count();
+    let intact = at + bytes[at..].iter().zip(&whole.log[at..]).take_while(|(left, was)| left == was).count();
     let last = whole.last_whole(intact);
     let (mut log, report) = reopen(dir, config(), recovery);
     assert_eq!(log.end_offset(), last.offset, "{what}: {:?}", report.notes);

@@ -12,7 +12,7 @@ use std::process::{Command, Stdio};
 
 use logbus::model::partition_for_key;
 
-use crate::support::apache_kafka::{ApacheKafka, class_path, java};
+use crate::support::apache_kafka::{ApacheKafka, class_path, java, program};
 use crate::support::harness::{Broker, logbus, repository, skip};
 
 const PARTITIONS: i32 = 6;
@@ -355,12 +355,9 @@ fn an_idempotent_java_producer_gets_dense_offsets_in_order_with_every_codec() {
     assert_eq!(offsets, (0..10_000).collect::<Vec<_>>());
 }
 
-/// Runs a program of `tests/clients/java` from its source.
+/// Runs a program of `tests/clients/java`, and gives what it prints.
 pub(super) fn java_program(libs: &str, name: &str, args: &[&str]) -> String {
-    let source = repository().join(format!("tests/clients/java/{name}.java"));
-    let mut command = java(libs);
-    command.arg(source).args(args).stdin(Stdio::null());
-    let output = command.output().expect("java runs");
+    let output = program(libs, name).args(args).stdin(Stdio::null()).output().expect("java runs");
     if !output.status.success() {
         let _ = std::io::stderr().write_all(&output.stderr);
         panic!("{name}: {}", output.status);

@@ -7,20 +7,15 @@ use logbus::config::describe::{ConfigEntry, Source, describe_broker, describe_gr
 use logbus::config::{BrokerConfig, validate_broker_config, validate_group_config, validate_topic_config};
 use logbus::model::Properties;
 
-use crate::support::apache_kafka::{ApacheKafka, java};
-use crate::support::harness::repository;
+use crate::support::apache_kafka::{ApacheKafka, program};
 
 #[test]
 fn every_setting_is_described_and_refused_as_apache_kafka_does() {
     let directory = tempfile::tempdir().unwrap();
     let more = ["log.retention.hours=100", "log.segment.bytes=4194304", "my.plugin.key=secret", "ssl.key.password=x"];
     let Some(kafka) = ApacheKafka::start_in("DescribeConfigs parity", directory, &more) else { return };
-    let output = java(kafka.class_path())
-        .arg(repository().join("tests/clients/java/DescribeConfigs.java"))
-        .arg(kafka.bootstrap())
-        .stdin(Stdio::null())
-        .output()
-        .unwrap();
+    let output =
+        program(kafka.class_path(), "DescribeConfigs").arg(kafka.bootstrap()).stdin(Stdio::null()).output().unwrap();
     assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
     let kafka_says = String::from_utf8(output.stdout).unwrap();
 

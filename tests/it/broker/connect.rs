@@ -5,12 +5,12 @@ use std::fs::{File, OpenOptions};
 use std::io::Write as _;
 use std::ops::Range;
 use std::path::{Path, PathBuf};
-use std::process::{Child, Command, Stdio};
+use std::process::{Child, Stdio};
 
 use serde_json::{Value, json};
 
-use crate::support::apache_kafka::{class_path, java};
-use crate::support::harness::{Broker, feed, free_port, logbus, repository, skip, wait_until};
+use crate::support::apache_kafka::{class_path, java, with_classes_of};
+use crate::support::harness::{Broker, feed, free_port, logbus, wait_until};
 use crate::support::http;
 
 /// A worker of the Connect cluster, killed when it is dropped.
@@ -31,7 +31,7 @@ impl Worker {
              key.converter=org.apache.kafka.connect.storage.StringConverter\n\
              value.converter=org.apache.kafka.connect.storage.StringConverter\n\
              exactly.once.source.support=enabled\nscheduled.rebalance.max.delay.ms=0\nsession.timeout.ms=20000\n\
-             heartbeat.interval.ms=1000\noffset.flush.interval.ms=500\nplugin.discovery=only_scan\n",
+             heartbeat.interval.ms=1000\noffset.flush.interval.ms=500\nplugin.discovery=service_load\n",
             broker.bootstrap(),
             topics.concat(),
         );
@@ -86,19 +86,6 @@ impl Drop for Worker {
     }
 }
 
-/// The class path with what the file connectors miss in this Kafka; `None`, and a line on stderr, without a compiler.
-fn with_older_connectors(libs: &str, directory: &Path) -> Option<String> {
-    let classes = directory.join("classes");
-    let mut command = Command::new("javac");
-    command.arg("-d").arg(&classes).arg(repository().join("tests/clients/java/AppInfoParser.java"));
-    let Ok(compiled) = command.status() else {
-        skip("Kafka Connect", "no javac");
-        return None;
-    };
-    assert!(compiled.success());
-    Some(format!("{libs}:{}", classes.display()))
-}
-
 fn write(file: &Path, lines: Range<usize>) {
     let text: String = lines.map(|n| format!("line {n}\n")).collect();
     OpenOptions::new().create(true).append(true).open(file).unwrap().write_all(text.as_bytes()).unwrap();
@@ -119,7 +106,8 @@ fn connect_carries_each_line_of_a_file_once_though_the_worker_that_reads_it_is_k
     let Some(libs) = class_path("Kafka Connect") else { return };
     let broker = Broker::with(&["group.initial.rebalance.delay.ms=0"]);
     let directory = tempfile::tempdir().unwrap();
-    let Some(libs) = with_older_connectors(&libs, directory.path()) else { return };
+    // What the file connectors, which are older, miss in this Kafka.
+    let libs = with_classes_of(&libs, "tests/clients/java/AppInfoParser.java");
     let (from, to) = (directory.path().join("from"), directory.path().join("to"));
     let one = Worker::start(&libs, &broker, directory.path());
     let two = Worker::start(&libs, &broker, directory.path());

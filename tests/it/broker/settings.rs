@@ -1,5 +1,6 @@
 //! Settings are honest: each is read somewhere, or says that it does nothing.
 
+use std::collections::HashSet;
 use std::fs;
 use std::path::{Path, PathBuf};
 
@@ -12,10 +13,11 @@ const ROOMS: [&str; 6] = ["config", "broker", "log", "client", "credentials", "a
 fn a_setting_is_read_or_says_that_it_has_no_effect() {
     let code = code();
     let getters = getters();
+    let quoted: HashSet<&str> = code.split('"').collect();
+    let called: HashSet<&str> = code.split('.').filter_map(|rest| Some(rest.split_once("()")?.0)).collect();
     let is_read = |scope: Scope, name: &str| {
         let getter = getters.iter().find(|(_, of)| scope == Scope::Broker && of == name);
-        code.contains(&format!("\"{name}\""))
-            || getter.is_some_and(|(getter, _)| code.contains(&format!(".{getter}()")))
+        quoted.contains(name) || getter.is_some_and(|(getter, _)| called.contains(getter.as_str()))
     };
     let has_effect = |setting: &&Setting| !setting.ignored && setting.awaits.is_none();
     // A topic's setting reads the broker's where the topic has none of its own.

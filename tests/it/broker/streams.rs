@@ -5,8 +5,8 @@ use std::fs::File;
 use std::path::Path;
 use std::process::{Child, Stdio};
 
-use crate::support::apache_kafka::{class_path, java};
-use crate::support::harness::{feed, logbus, repository, wait_until};
+use crate::support::apache_kafka::{class_path, program};
+use crate::support::harness::{feed, logbus, wait_until};
 use crate::support::local_cluster::LocalCluster;
 
 const WORDS: [&str; 7] = ["broker", "log", "record", "offset", "leader", "replica", "epoch"];
@@ -20,10 +20,9 @@ struct Application(Child);
 
 impl Application {
     fn start(libs: &str, cluster: &LocalCluster, directory: &Path, state: &str) -> Application {
-        let source = repository().join("tests/clients/java/WordsAndClicks.java");
         let said = File::create(directory.join(format!("{state}.log"))).unwrap();
-        let mut command = java(libs);
-        command.arg(source).arg(cluster.bootstrap()).arg(directory.join(state));
+        let mut command = program(libs, "WordsAndClicks");
+        command.arg(cluster.bootstrap()).arg(directory.join(state));
         let command = command.stdin(Stdio::null()).stdout(said.try_clone().unwrap()).stderr(said);
         Application(command.spawn().expect("java runs"))
     }

@@ -66,10 +66,8 @@ fn apache_kafka_serves_a_copy_of_a_partition_directory_and_appends_to_it() {
     let dumped = logbus(["dump-log", "--print-data-log"]).arg(&logs).output().unwrap();
     let (text, said) = (String::from_utf8_lossy(&dumped.stdout), String::from_utf8_lossy(&dumped.stderr));
     assert!(dumped.status.success(), "{said}");
-    for value in values.iter().step_by(97).chain(values.last()) {
-        let value = String::from_utf8_lossy(value);
-        assert!(text.contains(&*value), "{value} is not in the dump of {}", logs.display());
-    }
+    let payloads = text.lines().filter_map(|line| Some(line.rsplit_once(" payload: ")?.1.as_bytes()));
+    assert!(payloads.eq(&values), "the dump of {} has every value in its order", logs.display());
 }
 
 #[test]

@@ -2,11 +2,15 @@
 
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
+use std::sync::atomic::{AtomicU32, Ordering};
 use std::sync::{Arc, Mutex, OnceLock};
 
 use crate::support::harness::{
-    collect, free_port, has_live_broker, repository, signal_term, skip, wait_for_exit, wait_until,
+    collect, free_port, has_live_broker, logbus, ran, repository, signal_term, skip, wait_for_exit, wait_until,
 };
+
+/// The words of the storage tool, up to the file of settings.
+const FORMAT: [&str; 5] = ["format", "--standalone", "-t", "5L6g3nShT-eMCtK--X86sw", "-c"];
 
 /// The class path of Apache Kafka; `None`, and a line on stderr, when jars or Java are missing.
 pub fn class_path(test: &str) -> Option<String> {
@@ -15,8 +19,8 @@ pub fn class_path(test: &str) -> Option<String> {
         skip(test, "no Apache Kafka jars");
         return None;
     }
-    if Command::new("java").arg("-version").stdout(Stdio::null()).stderr(Stdio::null()).status().is_err() {
-        skip(test, "no java");
+    if !std::env::split_paths(&std::env::var_os("PATH")?).any(|folder| folder.join("javac").exists()) {
+        skip(test, "no JDK");
         return None;
     }
     Some(format!("{}/*", libs.display()))
@@ -36,6 +40,36 @@ pub fn java(class_path: &str) -> Command {
     java_with(&format!("-XX:SharedArchiveFile={}", archive.display()), class_path)
 }
 
+/// The class path with the classes of a Java source of the repository behind it.
+pub fn with_classes_of(class_path: &str, source: &str) -> String {
+    let mut compile = Command::new(repository().join("scripts/java-classes"));
+    let compiled = ran(compile.arg(repository().join(source)).output().expect("the script is ours"));
+    assert_eq!(compiled.code, 0, "{source}: {}", compiled.err);
+    format!("{class_path}:{}", compiled.out.trim_end())
+}
+
+/// A program of `tests/clients/java`.
+pub fn program(class_path: &str, name: &str) -> Command {
+    let mut command = java(&with_classes_of(class_path, &format!("tests/clients/java/{name}.java")));
+    command.arg(name);
+    command
+}
+
+/// Waits until a broker knows of all that was changed so far. Apache Kafka answers a change once its controller has it; its
+/// brokers learn of changes later, but in their order. So one more is made, to a quota of nobody, and waited for.
+pub fn wait_until_caught_up(bootstrap: &str) {
+    static CHANGES: AtomicU32 = AtomicU32::new(1);
+    let configs = |words: &str| {
+        let mut command = logbus(["kafka-configs", "--bootstrap-server", bootstrap, "--client", "nobody"]);
+        let ran = ran(command.args(words.split(' ')).output().expect("the binary is built"));
+        assert_eq!(ran.code, 0, "{words}: {}", ran.err);
+        ran.out
+    };
+    let mark = format!("request_percentage={}", CHANGES.fetch_add(1, Ordering::Relaxed));
+    configs(&format!("--alter --add-config {mark}"));
+    assert!(wait_until(|| configs("--describe").contains(&format!("{mark}.0"))), "{bootstrap} does not catch up");
+}
+
 fn java_with(option: &str, class_path: &str) -> Command {
     let mut command = Command::new("java");
     // What Java says of an archive that does not fit would stand in a tool's output.
@@ -43,6 +77,8 @@ fn java_with(option: &str, class_path: &str) -> Command {
         "-Xmx512m",
         "-XX:+UseSerialGC",
         "-XX:TieredStopAtLevel=1",
+        // Most of what a short life compiles does not run again.
+        "-XX:CompileThresholdScaling=5",
         "-Xlog:disable",
         option,
         "-cp",
@@ -55,10 +91,13 @@ fn java_with(option: &str, class_path: &str) -> Command {
 fn archive_classes(class_path: &str, archive: &Path) {
     let directory = tempfile::tempdir().expect("a temporary directory");
     let (port, properties) = write_properties(directory.path(), &[]);
-    format_storage(java_with("-Xshare:auto", class_path), &properties, &[]);
+    let mut format = java_with("-Xshare:auto", class_path);
+    let formatted =
+        ran(format.arg("kafka.tools.StorageTool").args(FORMAT).arg(&properties).output().expect("java runs"));
+    assert_eq!(formatted.code, 0, "{}", formatted.err);
     let made = archive.with_extension(std::process::id().to_string());
     let option = format!("-XX:ArchiveClassesAtExit={}", made.display());
-    let (mut child, output) = spawn(java_with(&option, class_path), &properties);
+    let (mut child, output) = spawn(java_with(&option, class_path).arg("kafka.Kafka").arg(properties));
     let is_ready = wait_until(|| has_live_broker(port));
     signal_term(child.id());
     assert!(wait_for_exit(&mut child).is_some() && is_ready, "{}", output.lock().expect("the reader does not panic"));
@@ -83,12 +122,6 @@ fn write_properties(directory: &Path, more: &[&str]) -> (u16, PathBuf) {
     let properties = directory.join("server.properties");
     std::fs::write(&properties, text).expect("the directory is ours");
     (port, properties)
-}
-
-fn format_storage(mut java: Command, properties: &Path, more: &[&str]) {
-    let words = ["kafka.tools.StorageTool", "format", "--standalone", "-t", "5L6g3nShT-eMCtK--X86sw", "-c"];
-    let format = java.args(words).arg(properties).args(more).output().expect("java runs");
-    assert!(format.status.success(), "{}", String::from_utf8_lossy(&format.stderr));
 }
 
 /// A running Apache Kafka. Dropping it kills the process and removes its directory.
@@ -117,10 +150,12 @@ impl ApacheKafka {
     pub fn start_with(test: &str, directory: tempfile::TempDir, more: &[&str], format: &[&str]) -> Option<ApacheKafka> {
         let class_path = class_path(test)?;
         let (port, properties) = write_properties(directory.path(), more);
+        let mut server = program(&class_path, "FormatAndServe");
+        server.arg(&properties);
         if !directory.path().join("data/meta.properties").exists() {
-            format_storage(java(&class_path), &properties, format);
+            server.args(FORMAT).arg(&properties).args(format);
         }
-        let (child, output) = spawn(java(&class_path), &properties);
+        let (child, output) = spawn(&mut server);
         let mut kafka = ApacheKafka { child, output, directory, class_path, port };
         kafka.wait_until_ready();
         Some(kafka)
@@ -166,7 +201,7 @@ impl ApacheKafka {
     pub fn kill_and_start_again_after(&mut self, change: impl FnOnce(&Path)) {
         self.stop();
         change(&self.data());
-        (self.child, self.output) = spawn(java(&self.class_path), &self.directory.path().join("server.properties"));
+        (self.child, self.output) = spawn(java(&self.class_path).arg("kafka.Kafka").arg(self.properties()));
         self.wait_until_ready();
     }
 
@@ -182,12 +217,11 @@ impl Drop for ApacheKafka {
     }
 }
 
-fn spawn(mut java: Command, properties: &Path) -> (Child, Arc<Mutex<String>>) {
+fn spawn(server: &mut Command) -> (Child, Arc<Mutex<String>>) {
     // Why it does not start it says on standard output.
     let (reader, writer) = std::io::pipe().expect("a pipe");
     let said = writer.try_clone().expect("a pipe");
-    let command = java.arg("kafka.Kafka").arg(properties).stdin(Stdio::null()).stdout(said).stderr(writer);
-    let child = command.spawn().expect("java runs");
-    // The command has the other end, and goes with this function.
+    let child = server.stdin(Stdio::null()).stdout(said).stderr(writer).spawn().expect("java runs");
+    // The command has the other end, and goes with the caller.
     (child, collect(reader))
 }

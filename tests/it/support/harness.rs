@@ -281,12 +281,13 @@ pub fn wait_for_exit(child: &mut Child) -> Option<ExitStatus> {
 
 /// Polls until a condition holds; whether it did before patience ran out.
 pub fn wait_until(mut holds: impl FnMut() -> bool) -> bool {
-    let end = Instant::now() + PATIENCE;
-    while Instant::now() < end {
+    let began = Instant::now();
+    while began.elapsed() < PATIENCE {
         if holds() {
             return true;
         }
-        std::thread::sleep(Duration::from_millis(20));
+        // Many conditions start a process: asked too often, they take the cores from what is waited for.
+        std::thread::sleep((began.elapsed() / 10).clamp(Duration::from_millis(20), Duration::from_millis(500)));
     }
     holds()
 }

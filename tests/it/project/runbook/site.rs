@@ -42,6 +42,9 @@ impl Site {
     pub(super) fn done(&self, line: &str) -> Ran {
         let ran = self.run(line);
         assert_eq!(ran.code, 0, "{line}\n{}{}", ran.out, ran.err);
+        if ["--create", "--alter", "--delete"].iter().any(|change| line.contains(change)) {
+            apache_kafka::wait_until_caught_up(&self.bootstrap);
+        }
         ran
     }
 

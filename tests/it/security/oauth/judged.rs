@@ -12,8 +12,7 @@ use logbus::credentials::oauth::{TokenChecker, base64_url};
 use logbus::credentials::pem;
 use logbus::model::TimestampMs;
 
-use crate::support::apache_kafka::{class_path, java};
-use crate::support::harness::repository;
+use crate::support::apache_kafka::{class_path, java, with_classes_of};
 
 use super::kafka::allowing;
 use super::provider::{Provider, keys, private_key};
@@ -205,9 +204,9 @@ fn tokens_are_judged_as_kafkas_broker_judges_them() {
     let lines: Vec<&str> = tokens.iter().map(|(_, token)| token.as_str()).collect();
     std::fs::write(&list, lines.join("\n") + "\n").unwrap();
     let url = format!("file:{}", set.display());
-    let output = java(&libs)
+    let output = java(&with_classes_of(&libs, "tests/it/security/oauth/CheckTokens.java"))
         .args(allowing(&[&url], &[]).split(' '))
-        .arg(repository().join("tests/it/security/oauth/CheckTokens.java"))
+        .arg("CheckTokens")
         .args([url.as_str(), list.to_str().unwrap()])
         .stdin(Stdio::null())
         .output()

@@ -1,0 +1,11 @@
+import java.util.Arrays;
+
+/** Kafka's storage tool and then its server in one virtual machine, for they load the same classes: PROPERTIES [WORD]... */
+public class FormatAndServe {
+    public static void main(String[] args) {
+        if (args.length > 1 && kafka.tools.StorageTool.execute(Arrays.copyOfRange(args, 1, args.length), System.out) != 0) {
+            System.exit(1);
+        }
+        kafka.Kafka.main(new String[] {args[0]});
+    }
+}
