@@ -16,6 +16,8 @@ from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 ROOT = Path(__file__).resolve().parent.parent
+# As many at once as `make test`, each time beside other ones (which the runner counts as unstable), and a failure is told at once.
+RUNNER = [f"--test-threads={(os.cpu_count() or 1) + 2}", "-Zunstable-options", "--shuffle", "--nocapture"]
 
 
 def suite() -> str:
@@ -25,14 +27,13 @@ def suite() -> str:
     steps = []
     for program in (message for message in built if message.get("executable")):
         if program["profile"]["test"]:
-            steps.append(["env", "-C", os.path.dirname(program["manifest_path"]), program["executable"]])
+            room = os.path.dirname(program["manifest_path"])
+            steps.append(["env", "-C", room, "RUSTC_BOOTSTRAP=1", program["executable"], *RUNNER])
         else:
             logbus = os.environ.get("LOGBUS_BIN", program["executable"])
             steps.append(["scripts/parity", "--logbus", logbus, "--stored", "tests/golden/parity"])
     lines = [f"{shlex.join(step)} || red=1" for step in sorted(steps)]
-    # As many at once as `make test`, and each time beside other tests. Shuffling is not stable yet in the test runner.
-    order = f"export RUST_TEST_THREADS={(os.cpu_count() or 1) + 2} RUST_TEST_SHUFFLE=1 RUSTC_BOOTSTRAP=1"
-    return "\n".join(["ip link set lo up || exit", order, "red=0", *lines, "exit $red"])
+    return "\n".join(["ip link set lo up || exit", "red=0", *lines, "exit $red"])
 
 
 def is_green(script: str, log: Path) -> bool:

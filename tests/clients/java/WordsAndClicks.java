@@ -12,7 +12,7 @@ import org.apache.kafka.streams.kstream.KStream;
  * `clicks` record to `joined` with every record of `shows` of the same key whose time is within five seconds of its own. Times
  * are the records' values.
  *
- * usage: WordsAndClicks BOOTSTRAP STATE_DIRECTORY: runs until it is killed
+ * usage: WordsAndClicks BOOTSTRAP STATE_DIRECTORY TIMEOUT_MS: runs until it is killed
  */
 public class WordsAndClicks {
     public static void main(String[] args) {
@@ -27,7 +27,8 @@ public class WordsAndClicks {
         settings.put("statestore.cache.max.bytes", "0");
         settings.put("default.key.serde", Serdes.StringSerde.class);
         settings.put("default.value.serde", Serdes.StringSerde.class);
-        settings.put("consumer.session.timeout.ms", "6000");
+        settings.put("consumer.session.timeout.ms", args[2]);
+        settings.put("producer.transaction.timeout.ms", args[2]);
         settings.put("consumer.heartbeat.interval.ms", "1000");
         settings.put("default.timestamp.extractor", ByValue.class);
 

@@ -4,9 +4,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fs::File;
 use std::path::Path;
 use std::process::{Child, Stdio};
+use std::time::Duration;
 
 use crate::support::apache_kafka::{class_path, program};
-use crate::support::harness::{feed, logbus, wait_until};
+use crate::support::harness::{PATIENCE, feed, logbus, wait_until};
 use crate::support::local_cluster::LocalCluster;
 
 const WORDS: [&str; 7] = ["broker", "log", "record", "offset", "leader", "replica", "epoch"];
@@ -19,10 +20,11 @@ const WITHIN_MS: i64 = 5_000;
 struct Application(Child);
 
 impl Application {
-    fn start(libs: &str, cluster: &LocalCluster, directory: &Path, state: &str) -> Application {
+    /// `timeout` is that of its session and of its transactions.
+    fn start(libs: &str, cluster: &LocalCluster, directory: &Path, state: &str, timeout: Duration) -> Application {
         let said = File::create(directory.join(format!("{state}.log"))).unwrap();
         let mut command = program(libs, "WordsAndClicks");
-        command.arg(cluster.bootstrap()).arg(directory.join(state));
+        command.arg(cluster.bootstrap()).arg(directory.join(state)).arg(timeout.as_millis().to_string());
         let command = command.stdin(Stdio::null()).stdout(said.try_clone().unwrap()).stderr(said);
         Application(command.spawn().expect("java runs"))
     }
@@ -80,14 +82,15 @@ fn a_streams_application_counts_and_joins_exactly_once_though_it_and_a_broker_ar
     let directory = tempfile::tempdir().unwrap();
     let begun = logbus::model::TimestampMs::now().0 - 3_600_000;
 
-    let first = Application::start(&libs, &cluster, directory.path(), "first");
+    // What this one leaves behind is waited out.
+    let first = Application::start(&libs, &cluster, directory.path(), "first", Duration::from_secs(20));
     send_part(&cluster, begun, 0);
     assert!(wait_until(|| !read(&cluster, "counts").is_empty()), "{}", told(directory.path(), "first"));
     send_part(&cluster, begun, 1);
     drop(first);
     // The second has no state of its own: it reads the changelogs, while the leader of one of them is away.
     cluster.done(&format!("kill {}", cluster.leader("counts", 0)));
-    let second = Application::start(&libs, &cluster, directory.path(), "second");
+    let second = Application::start(&libs, &cluster, directory.path(), "second", PATIENCE);
     send_part(&cluster, begun, 2);
 
     let mut counts: BTreeMap<&str, Vec<usize>> = BTreeMap::new();

@@ -82,18 +82,19 @@ fn a_node_of_apache_kafka_goes_on_as_one_of_logbus_and_back() {
     let mut values: Vec<Vec<u8>> = Vec::new();
     let mut write = |by: &str| {
         let more: Vec<Vec<u8>> = (0..500).map(|n| format!("{by} {n}").into_bytes()).collect();
+        let talk = Talk::with(&bootstrap);
         for value in &more {
             // One that has just started may not know yet that it leads.
             let mut outcome = ErrorCode::NotLeaderOrFollower;
             let has_answered = || {
-                outcome = code(&Talk::with(&bootstrap).produce("orders", 0, batch_of(value, TimestampMs::now())));
+                outcome = code(&talk.produce("orders", 0, batch_of(value, TimestampMs::now())));
                 outcome != ErrorCode::NotLeaderOrFollower
             };
             assert!(wait_until(has_answered), "somebody leads");
             assert_eq!(outcome, ErrorCode::None);
         }
         values.extend(more);
-        assert!(Talk::with(&bootstrap).read("orders", 0, values.len()) == values, "all that was written until {by}");
+        assert!(talk.read("orders", 0, values.len()) == values, "all that was written until {by}");
     };
     Talk::with(&bootstrap).create("orders", 1, &["retention.ms=100000000"]);
     write("Apache Kafka");
