@@ -20,7 +20,7 @@ ROOT = Path(__file__).resolve().parent.parent
 RUNNER = [f"--test-threads={(os.cpu_count() or 1) + 2}", "-Zunstable-options", "--shuffle", "--nocapture"]
 
 
-def suite() -> str:
+def suite(words: list[str]) -> str:
     """Builds once, and gives a script that runs every step, also after one that is red."""
     build = ["cargo", "test", "--profile", "quick", "--no-run", "--message-format=json-render-diagnostics"]
     built = map(json.loads, subprocess.check_output(build, cwd=ROOT, text=True).splitlines())
@@ -28,7 +28,7 @@ def suite() -> str:
     for program in (message for message in built if message.get("executable")):
         if program["profile"]["test"]:
             room = os.path.dirname(program["manifest_path"])
-            steps.append(["env", "-C", room, "RUSTC_BOOTSTRAP=1", program["executable"], *RUNNER])
+            steps.append(["env", "-C", room, "RUSTC_BOOTSTRAP=1", program["executable"], *RUNNER, *words])
         else:
             logbus = os.environ.get("LOGBUS_BIN", program["executable"])
             steps.append(["scripts/parity", "--logbus", logbus, "--stored", "tests/golden/parity"])
@@ -53,8 +53,9 @@ def main() -> int:
     parser.add_argument("--at-once", type=int, default=2, help="(default: %(default)s)")
     parser.add_argument("--busy-loops", type=int, default=3, help="(default: %(default)s)")
     parser.add_argument("--logs", type=Path, default=ROOT / "target/soak", help="(default: target/soak)")
+    parser.add_argument("words", nargs="*", help="for the test runner, behind `--`: names of tests, or `--skip NAME`")
     given = parser.parse_args()
-    script = suite()
+    script = suite(given.words)
     given.logs.mkdir(parents=True, exist_ok=True)
     loops = [subprocess.Popen(["sh", "-c", "while :; do :; done"]) for _ in range(given.busy_loops)]
     try:

@@ -5,9 +5,7 @@ use std::process::{Child, Command, Stdio};
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::sync::{Arc, Mutex, OnceLock};
 
-use crate::support::harness::{
-    collect, free_port, has_live_broker, logbus, ran, repository, signal_term, skip, wait_for_exit, wait_until,
-};
+use crate::support::harness::{collect, free_port, has_live_broker, logbus, ran, repository, skip, wait_until};
 
 /// The words of the storage tool, up to the file of settings.
 const FORMAT: [&str; 5] = ["format", "--standalone", "-t", "5L6g3nShT-eMCtK--X86sw", "-c"];
@@ -91,16 +89,12 @@ fn java_with(option: &str, class_path: &str) -> Command {
 fn archive_classes(class_path: &str, archive: &Path) {
     let directory = tempfile::tempdir().expect("a temporary directory");
     let (port, properties) = write_properties(directory.path(), &[]);
-    let mut format = java_with("-Xshare:auto", class_path);
-    let formatted =
-        ran(format.arg("kafka.tools.StorageTool").args(FORMAT).arg(&properties).output().expect("java runs"));
-    assert_eq!(formatted.code, 0, "{}", formatted.err);
     let made = archive.with_extension(std::process::id().to_string());
-    let option = format!("-XX:ArchiveClassesAtExit={}", made.display());
-    let (mut child, output) = spawn(java_with(&option, class_path).arg("kafka.Kafka").arg(properties));
-    let is_ready = wait_until(|| has_live_broker(port));
-    signal_term(child.id());
-    assert!(wait_for_exit(&mut child).is_some() && is_ready, "{}", output.lock().expect("the reader does not panic"));
+    let mut life = java_with(&format!("-XX:ArchiveClassesAtExit={}", made.display()), class_path);
+    // From its source: no archive is written with a folder of classes on the class path.
+    life.arg(repository().join("tests/clients/java/ShortLife.java")).arg(format!("127.0.0.1:{port}"));
+    let lived = ran(life.arg(&properties).args(FORMAT).arg(&properties).output().expect("java runs"));
+    assert_eq!(lived.code, 0, "{}{}", lived.out, lived.err);
     // Where Java cannot write one, its programs start without.
     let _ = std::fs::rename(made, archive);
 }

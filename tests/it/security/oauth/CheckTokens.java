@@ -16,7 +16,7 @@ public class CheckTokens {
                 "sasl.oauthbearer.jwks.endpoint.url", args[0],
                 "sasl.oauthbearer.expected.audience", List.of("kafka", "events"),
                 "sasl.oauthbearer.expected.issuer", "https://idp.example",
-                "sasl.oauthbearer.clock.skew.seconds", 30,
+                "sasl.oauthbearer.clock.skew.seconds", Integer.parseInt(args[2]),
                 "sasl.oauthbearer.scope.claim.name", "scope",
                 "sasl.oauthbearer.sub.claim.name", "sub"), "OAUTHBEARER", List.of(module));
             for (String line : Files.readAllLines(Path.of(args[1]))) {

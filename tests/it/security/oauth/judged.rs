@@ -17,6 +17,9 @@ use crate::support::apache_kafka::{class_path, java, with_classes_of};
 use super::kafka::allowing;
 use super::provider::{Provider, keys, private_key};
 
+/// What both forgive of a clock: so much that a verdict does not change while the test runs.
+const SKEW_SECONDS: i64 = 900;
+
 /// Signs with one of the keys in [`all_keys`], or not at all.
 struct Signer {
     rsa: RsaKeyPair,
@@ -115,21 +118,20 @@ fn tokens(signer: &Signer, now: i64) -> Vec<(String, String)> {
         ("iss", json!(["https://idp.example"])),
         ("exp", json!(null)),
         ("exp", json!(now - 3600)),
-        // What is forgiven ends in the middle: both judge within some seconds.
         ("exp", json!(now - 10)),
         ("exp", json!(now as f64 + 100.5)),
         ("exp", json!((now + 3600).to_string())),
         ("exp", json!(i64::MAX)),
         ("exp", json!(1e300)),
         ("exp", json!(-1)),
-        ("exp", json!(now - 70)),
+        ("exp", json!(now - SKEW_SECONDS - 10)),
         ("iat", json!(null)),
         ("iat", json!(now + 600)),
         ("iat", json!(now + 7200)),
         ("iat", json!(-5)),
         ("iat", json!("x")),
         ("nbf", json!(now + 10)),
-        ("nbf", json!(now + 600)),
+        ("nbf", json!(now + 2 * SKEW_SECONDS)),
         ("nbf", json!(now + 7200)),
         ("sub", json!(null)),
         ("sub", json!("")),
@@ -207,7 +209,7 @@ fn tokens_are_judged_as_kafkas_broker_judges_them() {
     let output = java(&with_classes_of(&libs, "tests/it/security/oauth/CheckTokens.java"))
         .args(allowing(&[&url], &[]).split(' '))
         .arg("CheckTokens")
-        .args([url.as_str(), list.to_str().unwrap()])
+        .args([url.as_str(), list.to_str().unwrap(), &SKEW_SECONDS.to_string()])
         .stdin(Stdio::null())
         .output()
         .unwrap();
@@ -234,6 +236,7 @@ fn settings(url: &str) -> impl Fn(&str) -> Option<String> {
             "sasl.oauthbearer.jwks.endpoint.url" => url.as_str(),
             "sasl.oauthbearer.expected.audience" => "kafka,events",
             "sasl.oauthbearer.expected.issuer" => "https://idp.example",
+            "sasl.oauthbearer.clock.skew.seconds" => return Some(SKEW_SECONDS.to_string()),
             _ => return None,
         };
         Some(value.to_owned())
