@@ -31,8 +31,8 @@ pub struct ClientConfig {
     pub request_timeout: Duration,
     /// `default.api.timeout.ms`: the longest time for an operation with its retries.
     pub api_timeout: Duration,
-    /// How long a broker may be silent before another is asked, or it is named; `None` for brokers among themselves, who
-    /// have rules of their own for that.
+    /// How long a broker may be silent before another is asked, or it is named; `None` for who carries records, and for
+    /// brokers among themselves, who have rules of their own for that.
     pub patience: Option<Duration>,
     /// First pause between two tries (`retry.backoff.ms`).
     pub retry_backoff: Duration,
@@ -127,6 +127,12 @@ impl ClientConfig {
     #[must_use]
     pub fn impatient(self) -> ClientConfig {
         ClientConfig { patience: Some(PATIENCE), ..self }
+    }
+
+    /// For who carries records, as Java's producers and consumers do: a broker that stands still for a while is waited for.
+    #[must_use]
+    pub fn patient(self) -> ClientConfig {
+        ClientConfig { patience: None, ..self }
     }
 
     /// As [`ClientConfig::set_timeout`], for a person who asked for this time: brokers may take longer, too.

@@ -7,7 +7,7 @@ use tokio::task::JoinSet;
 
 use super::{Cluster, GROUP, TRANSACTION, Target, View};
 use crate::metadata::{Broker, Topics};
-use crate::silence::ALONE;
+use crate::silence::{ALONE, PATIENCE};
 use crate::{ClientConfig, ClientError, Connection, Result, Work};
 use logbus_model::ErrorCode;
 
@@ -83,9 +83,17 @@ impl Cluster {
         let known: Vec<String> = self.inner.view.lock().brokers.values().map(Broker::address).collect();
         let mut addresses = self.inner.config.bootstrap.clone();
         addresses.extend(known.into_iter().filter(|known| !self.inner.config.bootstrap.contains(known)));
-        let (address, connection) = match self.inner.config.patience {
-            Some(patience) if addresses.len() > 1 => self.first_of(addresses, patience).await?,
-            _ => self.one_of(addresses).await?,
+        let patience = self.inner.config.patience;
+        let mut backoff = self.backoff();
+        let (address, connection) = loop {
+            let found = match addresses.len() {
+                0 | 1 => self.one_of(addresses.clone()).await,
+                _ => self.first_of(addresses.clone(), patience.unwrap_or(PATIENCE)).await,
+            };
+            match found {
+                Err(ClientError::TimedOut { .. }) if patience.is_none() && backoff.pause().await => {}
+                found => break found?,
+            }
         };
         self.inner.view.lock().entry = Some(address);
         Ok(connection)

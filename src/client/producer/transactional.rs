@@ -149,7 +149,7 @@ impl Producer {
     }
 }
 
-/// Asks the coordinator, and again while the transaction before is not over for it.
+/// Asks the coordinator, and again while it is silent or the transaction before is not over for it.
 async fn ask<R: Routed>(
     cluster: &Cluster,
     id: &str,
@@ -159,7 +159,11 @@ async fn ask<R: Routed>(
 ) -> Result<R::Response> {
     let mut backoff = Backoff::new(cluster.config());
     loop {
-        let answer = cluster.request_up_to(Target::Transaction(id), request, cap).await?;
+        let answer = match cluster.request_up_to(Target::Transaction(id), request, cap).await {
+            // A broker may stand still for longer than a connection is waited for; all of these requests may be repeated.
+            Err(ClientError::TimedOut { .. }) if backoff.pause().await => continue,
+            answer => answer?,
+        };
         let is_busy = ErrorCode::from_code(code(&answer)) == ErrorCode::ConcurrentTransactions;
         if !is_busy || !backoff.pause().await {
             return Ok(answer);

@@ -5,3 +5,4 @@ mod json;
 mod perf;
 mod security;
 mod servers;
+mod silence;

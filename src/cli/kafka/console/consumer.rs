@@ -262,7 +262,7 @@ async fn consume(plan: &Plan, options: &Options, count: &mut u64, streams: &mut 
     let fatal = |error: logbus_client::ClientError| End::Fatal(Failure::of_error(&OpsError::Client(error), "consumer"));
     let illegal = |error: OptionError| End::Fatal(Failure::of("joptsimple.OptionException", error.to_string()));
     let bootstrap = options.value("bootstrap-server").map_err(illegal)?;
-    let config = resolved(bootstrap, &plan.properties).map_err(fatal)?;
+    let config = resolved(bootstrap, &plan.properties).map_err(fatal)?.patient();
     let settings = ConsumerConfig::from_properties(&plan.properties).map_err(fatal)?;
     let cluster = Cluster::new(config);
     let late = |error: OptionError| End::Late(Failure::of("joptsimple.OptionException", error.to_string()));

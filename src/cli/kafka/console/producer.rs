@@ -177,7 +177,8 @@ pub fn run(args: &[String], streams: &mut Streams<'_>) -> Result<(), Stop> {
     }
     let reader = LineReader::read(&options, reader_pairs)?;
     let properties = properties(&options, file, pairs)?;
-    let client = resolved(Some(bootstrap), &properties).map_err(config_error)?;
+    let mut client = resolved(Some(bootstrap), &properties).map_err(config_error)?.patient();
+    client.api_timeout = properties.millis("max.block.ms").map_err(config_error)?.unwrap_or(client.api_timeout);
     let producer = ProducerConfig::from_properties(&properties).map_err(config_error)?;
     let topic = options.value("topic").map_err(told)?.unwrap_or_default();
     streams.out.flush()?;

@@ -206,7 +206,7 @@ async fn consume(plan: &Plan, options: &Options, count: &mut u64, streams: &mut 
     let timeout: Option<i32> = options.number("timeout-ms").map_err(|error| End::Setup(illegal(error)))?;
     let timeout = timeout.and_then(|ms| u64::try_from(ms).ok()).map(Duration::from_millis);
     let bootstrap = options.value("bootstrap-server").map_err(|error| End::Setup(illegal(error)))?;
-    let config = ClientConfig::from_properties(bootstrap, &plan.properties).map_err(setup)?;
+    let config = ClientConfig::from_properties(bootstrap, &plan.properties).map_err(setup)?.patient();
     let settings = ShareConfig::from_properties(&plan.properties).map_err(setup)?;
     let mut consumer = ShareConsumer::subscribe(Cluster::new(config), settings, vec![plan.topic.clone()]);
     let result = match options.number::<i32>("max-messages") {

@@ -103,7 +103,7 @@ impl Plan {
         let properties = properties(options, file)?;
         let construct = |_| told("Failed to construct kafka consumer");
         let bootstrap = options.value("bootstrap-server").map_err(told)?;
-        let client = resolved(bootstrap, &properties).map_err(construct)?;
+        let client = resolved(bootstrap, &properties).map_err(construct)?.patient();
         let consumer = ConsumerConfig::from_properties(&properties).map_err(told)?;
         let name = if options.has("messages") { "messages" } else { "num-records" };
         let records = options.number(name).map_err(told)?.unwrap_or_default();

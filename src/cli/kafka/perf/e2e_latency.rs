@@ -147,7 +147,7 @@ impl Plan {
         Ok(Plan {
             topic: options.value("topic").map_err(told)?.unwrap_or_default().to_owned(),
             records,
-            client: resolved(bootstrap, &properties).map_err(|_| told("Failed to construct kafka consumer"))?,
+            client: resolved(bootstrap, &properties).map_err(|_| told("Failed to construct kafka consumer"))?.patient(),
             producer: ProducerConfig::from_properties(&properties).map_err(told)?,
             consumer: ConsumerConfig::from_properties(&properties).map_err(told)?,
             value,

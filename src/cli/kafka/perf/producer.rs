@@ -174,7 +174,7 @@ pub fn run(args: &[String], streams: &mut Streams<'_>) -> Result<(), Stop> {
         report_deliveries: true,
         ..ProducerConfig::from_properties(&plan.properties).map_err(invalid)?
     };
-    let mut client = resolved(None, &plan.properties).map_err(construct)?;
+    let mut client = resolved(None, &plan.properties).map_err(construct)?.patient();
     let patience = plan.properties.millis("max.block.ms").map_err(invalid)?.unwrap_or(Duration::from_secs(60));
     client.api_timeout = patience;
     streams.out.flush()?;

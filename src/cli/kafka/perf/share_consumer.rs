@@ -124,7 +124,7 @@ impl Plan {
         let properties = properties(options)?;
         let bootstrap = options.value("bootstrap-server").map_err(told)?;
         let construct = |_| told("Failed to construct Kafka share consumer");
-        let client = ClientConfig::from_properties(bootstrap, &properties).map_err(construct)?;
+        let client = ClientConfig::from_properties(bootstrap, &properties).map_err(construct)?.patient();
         let share = ShareConfig::from_properties(&properties).map_err(construct)?;
         let name = if options.has("messages") { "messages" } else { "num-records" };
         let records = options.number(name).map_err(told)?.unwrap_or_default();

@@ -122,7 +122,7 @@ pub fn run(args: &[String], streams: &mut Streams<'_>) -> Result<(), Stop> {
     let options = parse(&PARSER, args, streams)?;
     let properties = file_settings(&PARSER, &options, "--consumer.config", streams)?;
     let plan = Plan::read(&options, properties)?;
-    let client = ClientConfig::from_properties(None, &plan.properties).map_err(|_| construct())?;
+    let client = ClientConfig::from_properties(None, &plan.properties).map_err(|_| construct())?.patient();
     let cluster = Cluster::new(client);
     let consumer = Consumer::subscribe(cluster, plan.config.clone(), vec![plan.topic.clone()]);
     let consumer = consumer.map_err(|_| construct())?;

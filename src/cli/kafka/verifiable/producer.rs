@@ -125,7 +125,7 @@ pub fn run(args: &[String], streams: &mut Streams<'_>) -> Result<(), Stop> {
         max_in_flight: 1,
         ..ProducerConfig::from_properties(&properties).map_err(invalid)?
     };
-    let client = ClientConfig::from_properties(None, &properties).map_err(construct)?;
+    let client = ClientConfig::from_properties(None, &properties).map_err(construct)?.patient();
     let cluster = Cluster::new(client);
     block_on(async { Run::new(Plan::read(&options), Producer::new(cluster, config)).go(streams).await })
 }

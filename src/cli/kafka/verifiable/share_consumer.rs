@@ -203,7 +203,7 @@ impl Plan {
         let construct =
             |_| Stop::uncaught("org.apache.kafka.common.KafkaException", "Failed to construct Kafka share consumer");
         Ok(Plan {
-            client: ClientConfig::from_properties(None, &properties).map_err(construct)?,
+            client: ClientConfig::from_properties(None, &properties).map_err(construct)?.patient(),
             share: ShareConfig::from_properties(&properties).map_err(construct)?,
             topic: value("--topic").to_owned(),
             mode,
