@@ -102,8 +102,9 @@ fn a_person_sees_an_incident_as_it_happens_and_acts_on_it() {
         logbus(["consume", "orders", "--group", "billing", "--from-beginning", "-b", cluster.bootstrap()]);
     let mut consumer = consumer.stdout(Stdio::null()).stderr(Stdio::null()).spawn().unwrap();
     top.types("4");
-    top.shows("billing");
-    cluster.tool("wait --until group-stable billing");
+    // Of a member that comes and goes between two of its looks it knows nothing.
+    let has_member = |row: &str| row.contains("billing") && row.contains(" Stable ");
+    assert!(wait_until(|| top.text().lines().any(has_member)), "{}", top.text());
     assert!(wait_until(|| cluster.tool("groups describe billing").out.contains("500")), "nothing is committed");
     signal_term(consumer.id());
     assert!(wait_for_exit(&mut consumer).is_some());
