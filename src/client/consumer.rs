@@ -7,6 +7,8 @@ mod config;
 mod fetches;
 mod positions;
 mod protocol;
+#[cfg(test)]
+mod tests;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
@@ -21,6 +23,7 @@ use protocol::ConsumerMember;
 use super::committed::Committer;
 use super::group_member::{GroupMember, Timing};
 use super::offsets::At;
+use super::outage::Outage;
 use super::records::{AbortedTransactions, for_each_record};
 use super::{ClientError, Cluster, CommittedOffset, Result};
 use logbus_model::ErrorCode;
@@ -104,6 +107,7 @@ pub struct Consumer {
     fetches: JoinSet<Fetched>,
     busy: BTreeSet<i32>,
     member: Option<Member>,
+    outage: Outage,
     next_commit: Option<Instant>,
     dirty: bool,
     stale: bool,
@@ -155,6 +159,7 @@ impl Consumer {
 
     fn empty(cluster: Cluster, config: ConsumerConfig) -> Consumer {
         Consumer {
+            outage: Outage::new(cluster.config()),
             cluster,
             config,
             positions: BTreeMap::new(),
@@ -200,20 +205,24 @@ impl Consumer {
         self.positions.remove(&(topic.to_owned(), partition));
     }
 
-    /// Waits up to `timeout` for records. An empty answer means that none came in time. In a group, members have to
-    /// call it more often than the session timeout.
+    /// Waits up to `timeout` for records. An empty answer means that none came in time, or that the group cannot be
+    /// reached for now. Members have to call it more often than the session timeout.
     pub async fn poll(&mut self, timeout: Duration) -> Result<Vec<PartitionRecords>> {
         if let Some(error) = self.failed.take() {
             return Err(error);
         }
         let deadline = Instant::now() + timeout;
         loop {
-            self.keep_membership().await?;
+            let tried = self.keep_fetching().await;
+            if self.member.is_none() {
+                tried?;
+            } else if self.outage.goes_on(tried, Instant::now())? {
+                tokio::time::sleep(self.cluster.config().retry_backoff).await;
+                return Ok(Vec::new());
+            }
             if !self.rebalances.is_empty() {
                 return Ok(Vec::new());
             }
-            self.find_starts().await?;
-            self.send_fetches().await?;
             let wake = self.wake_at(deadline);
             let done = tokio::select! {
                 Some(done) = self.fetches.join_next(), if !self.fetches.is_empty() => Some(done),
@@ -222,8 +231,9 @@ impl Consumer {
             if let Some(Ok(fetched)) = done {
                 let records = self.take_answer(fetched).await?;
                 if !records.is_empty() {
-                    // The next fetch is under way while the caller looks at these.
-                    self.send_fetches().await?;
+                    // The next fetch is under way while the caller looks at these. They count as read, so no error may take
+                    // their place: the next poll meets it again.
+                    let _ = self.send_fetches().await;
                     return Ok(records);
                 }
             }
@@ -231,6 +241,16 @@ impl Consumer {
                 return Ok(Vec::new());
             }
         }
+    }
+
+    /// Does what is due in the group, and asks for records unless a rebalance is to be told first.
+    async fn keep_fetching(&mut self) -> Result<()> {
+        self.keep_membership().await?;
+        if self.rebalances.is_empty() {
+            self.find_starts().await?;
+            self.send_fetches().await?;
+        }
+        Ok(())
     }
 
     fn wake_at(&self, deadline: Instant) -> Instant {
@@ -275,10 +295,10 @@ impl Consumer {
 
     async fn commit_in_time(&mut self, now: Instant) -> Result<()> {
         if self.next_commit.is_some_and(|at| at <= now) {
-            self.next_commit = self.config.auto_commit.map(|every| now + every);
             if self.dirty {
                 self.commit().await?;
             }
+            self.next_commit = self.config.auto_commit.map(|every| now + every);
         }
         Ok(())
     }
@@ -301,7 +321,12 @@ impl Consumer {
             self.rebalances
                 .push(Rebalance::Assigned(share.iter().cloned().collect::<BTreeSet<At>>().into_iter().collect()));
         }
-        self.begin(&group, &share).await?;
+        let begun = self.begin(&group, &share).await;
+        // Without positions it would hold its share and read nothing.
+        if let (Err(_), Some(Member::Classic(member))) = (&begun, &mut self.member) {
+            member.must_join = true;
+        }
+        begun?;
         self.next_commit = self.config.auto_commit.map(|every| Instant::now() + every);
         self.dirty = false;
         Ok(())

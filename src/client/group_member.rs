@@ -187,7 +187,7 @@ impl GroupMember {
 
     /// Tells the coordinator that this member lives; notes when the group is rebalancing.
     pub(super) async fn heartbeat(&mut self) -> Result<()> {
-        self.next_heartbeat = Instant::now() + self.timing.heartbeat;
+        let next = Instant::now() + self.timing.heartbeat;
         let request = HeartbeatRequest {
             group_id: self.group.clone(),
             generation_id: self.generation,
@@ -195,7 +195,10 @@ impl GroupMember {
             group_instance_id: self.instance_id.clone(),
         };
         let answer = self.cluster.request(Target::Group(&self.group), &request).await?;
-        self.note(ErrorCode::from_code(answer.error_code))
+        self.note(ErrorCode::from_code(answer.error_code))?;
+        // One that was not heard stays due.
+        self.next_heartbeat = next;
+        Ok(())
     }
 
     /// Acts on an error code that speaks of the membership.

@@ -20,6 +20,7 @@ mod guard;
 mod known;
 mod metadata;
 mod offsets;
+mod outage;
 mod peek;
 mod producer;
 mod properties;

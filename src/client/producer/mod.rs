@@ -5,6 +5,7 @@
 //! one short task a request and needs no lock.
 
 mod lane;
+mod request;
 mod settings;
 mod transaction;
 mod transactional;
@@ -12,10 +13,10 @@ mod transactional;
 use std::collections::{BTreeMap, HashMap};
 use std::time::{Duration, Instant};
 
-use bytes::Bytes;
 use tokio::task::JoinSet;
 
 use lane::{Batch, Lane};
+use request::{can_retry, find, is_out_of_order, request};
 pub use settings::ProducerConfig;
 use transaction::{NAMED_PRODUCE, Protocol, Transaction};
 
@@ -24,9 +25,7 @@ use super::{ClientError, Cluster, Result, Target, Topics};
 use logbus_model::{ErrorCode, ProducerEpoch, ProducerId, TimestampMs, partition_for_key};
 use logbus_wire::batch::{BuilderOptions, RecordToWrite};
 use logbus_wire::messages::init_producer_id::InitProducerIdRequest;
-use logbus_wire::messages::produce::{
-    PartitionProduceData, PartitionProduceResponse, ProduceRequest, ProduceResponse, TopicProduceData,
-};
+use logbus_wire::messages::produce::{ProduceRequest, ProduceResponse};
 
 /// A record to send.
 #[derive(Clone, Copy, Debug, Default)]
@@ -68,7 +67,14 @@ struct TopicLanes {
 /// What goes to one leader next: bytes so far, and a batch of each partition that has one.
 type ForLeader = (usize, Vec<(String, i32, Batch)>);
 
-type Sent = (i32, Vec<(String, i32, Batch)>, Result<Option<ProduceResponse>>);
+/// What became of a request.
+struct Sent {
+    leader: i32,
+    batches: Vec<(String, i32, Batch)>,
+    /// Without a connection nothing left this process.
+    was_connected: bool,
+    answer: Result<Option<ProduceResponse>>,
+}
 
 /// A producer of records.
 #[derive(Debug)]
@@ -370,7 +376,9 @@ impl Producer {
             let cluster = self.cluster.clone();
             let acks = self.config.acks;
             self.in_flight.spawn(async move {
-                let answer = match cluster.connection(Target::Broker(leader)).await {
+                let connection = cluster.connection(Target::Broker(leader)).await;
+                let was_connected = connection.is_ok();
+                let answer = match connection {
                     Ok(connection) if acks == 0 => connection.send_unanswered(&request).await.map(|()| None),
                     Ok(connection) => match connection.version_of::<ProduceRequest>() {
                         Ok(version) => connection.send_in(&request, version.min(cap), timeout).await.map(Some),
@@ -378,13 +386,15 @@ impl Producer {
                     },
                     Err(e) => Err(e),
                 };
-                (leader, batches, answer)
+                Sent { leader, batches, was_connected, answer }
             });
         }
         any
     }
 
-    fn complete(&mut self, (leader, batches, answer): Sent) {
+    fn complete(&mut self, Sent { leader, batches, was_connected, answer }: Sent) {
+        // Also with `retries=0` a batch has its one try.
+        let may_repeat = self.config.retries || !was_connected;
         if let Some(n) = self.requests.get_mut(&leader) {
             *n -= 1;
         }
@@ -404,14 +414,14 @@ impl Producer {
                 },
                 Err(e) => Err(e.clone()),
             };
-            self.settle(topic, partition, batch, verdict);
+            self.settle(topic, partition, batch, verdict, may_repeat);
         }
     }
 
-    fn settle(&mut self, topic: String, partition: i32, batch: Batch, verdict: Result<i64>) {
+    fn settle(&mut self, topic: String, partition: i32, batch: Batch, verdict: Result<i64>, may_repeat: bool) {
         let Some(lane) = self.topics.get_mut(&topic).and_then(|t| t.lanes.get_mut(partition as usize)) else { return };
         let plain = self.identity.filter(|_| self.transaction.is_none());
-        if self.config.retries
+        if may_repeat
             && let Err(e) = &verdict
             && (can_retry(e, &batch, lane)
                 || is_out_of_order(e) && plain.is_some_and(|(_, epoch)| lane.begin_epoch(epoch)))
@@ -455,44 +465,6 @@ impl Producer {
                 }
             }
         }
-    }
-}
-
-fn is_out_of_order(error: &ClientError) -> bool {
-    error.code() == Some(ErrorCode::OutOfOrderSequenceNumber)
-}
-
-fn can_retry(error: &ClientError, batch: &Batch, lane: &Lane) -> bool {
-    match error {
-        error if is_out_of_order(error) => !lane.is_oldest(batch),
-        // The transaction before is not over for the brokers.
-        ClientError::Refused { code: ErrorCode::ConcurrentTransactions, .. } => true,
-        ClientError::Refused { code, .. } => code.is_retriable(),
-        other => other.is_unreachable(),
-    }
-}
-
-fn find<'a>(response: &'a ProduceResponse, topic: &str, partition: i32) -> Option<&'a PartitionProduceResponse> {
-    let topic = response.responses.iter().find(|t| t.name == topic)?;
-    topic.partition_responses.iter().find(|p| p.index == partition)
-}
-
-fn request(batches: &[(String, i32, Batch)], config: &ProducerConfig) -> ProduceRequest {
-    let mut topics: BTreeMap<&str, Vec<PartitionProduceData>> = BTreeMap::new();
-    for (topic, index, batch) in batches {
-        let records: Bytes = batch.bytes.clone();
-        topics.entry(topic).or_default().push(PartitionProduceData { index: *index, records: Some(records) });
-    }
-    let topic = |(name, partition_data): (&str, _)| TopicProduceData {
-        name: name.to_owned(),
-        partition_data,
-        ..Default::default()
-    };
-    ProduceRequest {
-        transactional_id: config.transactional_id.clone(),
-        acks: config.acks,
-        timeout_ms: config.request_timeout_ms,
-        topic_data: topics.into_iter().map(topic).collect(),
     }
 }
 

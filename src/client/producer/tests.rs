@@ -1,7 +1,9 @@
 use std::task::{Context, Poll, Waker};
 
 use super::*;
-use crate::ClientConfig;
+use crate::{ClientConfig, scripted};
+use logbus_wire::api::ApiKey;
+use logbus_wire::messages::metadata::{MetadataResponse, MetadataResponseBroker};
 
 #[test]
 fn a_batch_that_is_due_does_not_wait_for_the_timer() {
@@ -20,4 +22,30 @@ fn a_batch_that_is_due_does_not_wait_for_the_timer() {
         assert!(matches!(polled, Poll::Ready(Ok(()))), "{polled:?}");
     }
     assert!(producer.buffered > 0, "the batch is closed and looks for its leader");
+}
+
+#[tokio::test]
+async fn without_retries_a_batch_waits_for_its_leader_and_is_sent_once() {
+    let (tell, requests) = std::sync::mpsc::channel();
+    let mut looks = 0;
+    let cluster = scripted::cluster(move |asked| {
+        let topics = vec![scripted::topic("t", &[scripted::NODE])];
+        looks += usize::from(asked.key == ApiKey::Metadata);
+        match asked.key {
+            ApiKey::Metadata if looks <= 5 => {
+                let (node_id, host) = (scripted::NODE, "127.0.0.1".into());
+                let down = MetadataResponseBroker { node_id, host, port: 1, ..Default::default() };
+                asked.answer(&MetadataResponse { brokers: vec![down], topics, ..Default::default() })
+            }
+            ApiKey::Metadata => asked.metadata(&topics),
+            ApiKey::Produce => tell.send(()).ok().and(None),
+            _ => None,
+        }
+    });
+    let config = ProducerConfig { retries: false, idempotent: false, ..ProducerConfig::default() };
+    let mut producer = Producer::new(cluster.await, config);
+    producer.send(&ProducerRecord { topic: "t", value: Some(b"v"), ..ProducerRecord::default() }).await.unwrap();
+    let failed = producer.flush().await.unwrap_err();
+    assert!(matches!(failed, ClientError::Disconnected { .. }), "{failed}");
+    assert_eq!(requests.try_iter().count(), 1);
 }

@@ -11,6 +11,7 @@ pub use self::config::ShareConfig;
 use super::member::ShareMember;
 use super::records::ShareRecords;
 use super::session::{Acknowledge, Session, Tip, Turn, Verdicts, runs};
+use crate::outage::Outage;
 use crate::routing::is_leadership;
 use crate::{At, ClientError, Cluster, Result, Target, Topics};
 use logbus_model::{ErrorCode, Uuid};
@@ -50,6 +51,7 @@ pub struct ShareConsumer {
     cluster: Cluster,
     config: ShareConfig,
     member: ShareMember,
+    outage: Outage,
     topics: Vec<String>,
     names: BTreeMap<Uuid, String>,
     assigned: BTreeSet<Tip>,
@@ -68,6 +70,7 @@ impl ShareConsumer {
     pub fn subscribe(cluster: Cluster, config: ShareConfig, topics: Vec<String>) -> ShareConsumer {
         let member = ShareMember::new(cluster.clone(), config.group.clone(), config.rack.clone(), topics.clone());
         ShareConsumer {
+            outage: Outage::new(cluster.config()),
             cluster,
             config,
             member,
@@ -91,7 +94,11 @@ impl ShareConsumer {
         let deadline = Instant::now().checked_add(timeout);
         self.accept_what_is_left();
         loop {
-            self.keep_membership().await?;
+            let tried = self.keep_membership().await;
+            if self.outage.goes_on(tried, Instant::now())? {
+                tokio::time::sleep(self.cluster.config().retry_backoff).await;
+                return Ok(Vec::new());
+            }
             let records = self.take_ready()?;
             if !records.is_empty() {
                 return Ok(records);

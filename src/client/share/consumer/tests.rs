@@ -1,8 +1,9 @@
 use super::*;
-use crate::ClientConfig;
-use crate::Properties;
+use crate::{ClientConfig, Properties, scripted};
+use logbus_wire::api::ApiKey;
 use logbus_wire::batch::{BatchBuilder, BuilderOptions, RecordToWrite};
 use logbus_wire::messages::share_fetch::{AcquiredRecords, ShareFetchableTopicResponse};
+use logbus_wire::messages::share_group_heartbeat::ShareGroupHeartbeatResponse;
 
 const T: Uuid = Uuid(7);
 
@@ -63,4 +64,25 @@ fn a_lost_session_tells_of_every_verdict_that_nobody_heard() {
     let told = consumer.take_acknowledged();
     assert_eq!((told[0].topic.as_str(), told[0].offsets.as_slice()), ("t", &[4][..]));
     assert_eq!(told[0].error.as_ref().unwrap().0, ErrorCode::ShareSessionNotFound);
+}
+
+#[tokio::test]
+async fn a_member_outlasts_a_coordinator_that_is_gone() {
+    let mut heartbeats = 0;
+    let cluster = scripted::cluster(move |asked| {
+        (asked.key == ApiKey::ShareGroupHeartbeat).then(|| heartbeats += 1)?;
+        let refused = ErrorCode::GroupAuthorizationFailed.code();
+        match heartbeats {
+            1 => asked.answer(&ShareGroupHeartbeatResponse { member_epoch: 1, ..Default::default() }),
+            2..20 => None,
+            _ => asked.answer(&ShareGroupHeartbeatResponse { error_code: refused, ..Default::default() }),
+        }
+    });
+    let mut consumer = ShareConsumer::subscribe(cluster.await, consumer(true).config, vec!["t".into()]);
+    let ended = loop {
+        if let Err(error) = consumer.poll(Duration::from_millis(1)).await {
+            break error;
+        }
+    };
+    assert_eq!(ended.code(), Some(ErrorCode::GroupAuthorizationFailed), "{ended}");
 }

@@ -1,0 +1,83 @@
+use super::*;
+use crate::scripted::{self, Asked, NODE};
+use crate::{ClientConfig, assignor};
+use logbus_wire::api::ApiKey;
+use logbus_wire::batch::{BatchBuilder, BuilderOptions, RecordToWrite};
+use logbus_wire::messages::fetch::{FetchableTopicResponse, PartitionData};
+use logbus_wire::messages::heartbeat::HeartbeatResponse;
+use logbus_wire::messages::join_group::JoinGroupResponse;
+use logbus_wire::messages::offset_fetch::OffsetFetchResponse;
+use logbus_wire::messages::sync_group::SyncGroupResponse;
+
+/// More than one request is tried again by itself.
+const UNANSWERED: usize = 20;
+
+/// A coordinator that gives a member its partition, which has no leader, and sends it to join again at each heartbeat.
+fn coordinate(asked: &Asked) -> Option<Bytes> {
+    match asked.key {
+        ApiKey::Metadata => asked.metadata(&[scripted::topic("t", &[-1])]),
+        ApiKey::JoinGroup => asked.answer(&JoinGroupResponse { member_id: "m".into(), ..Default::default() }),
+        ApiKey::SyncGroup => {
+            let assignment = assignor::encode_assignment(&[("t".into(), 0)]);
+            asked.answer(&SyncGroupResponse { assignment, ..Default::default() })
+        }
+        ApiKey::Heartbeat => {
+            asked.answer(&HeartbeatResponse { error_code: ErrorCode::RebalanceInProgress.code(), ..Default::default() })
+        }
+        ApiKey::OffsetFetch => asked.answer(&OffsetFetchResponse::default()),
+        _ => None,
+    }
+}
+
+#[tokio::test]
+async fn a_member_outlasts_a_coordinator_that_is_gone_at_any_step() {
+    for step in [ApiKey::Heartbeat, ApiKey::SyncGroup, ApiKey::OffsetFetch] {
+        let (tell, answered) = std::sync::mpsc::channel();
+        let mut tries = 0;
+        let cluster = scripted::cluster(move |asked| {
+            tries += usize::from(asked.key == step);
+            if asked.key == step && (2..=UNANSWERED).contains(&tries) {
+                return None;
+            }
+            if asked.key == ApiKey::OffsetFetch && tries > UNANSWERED {
+                tell.send(()).unwrap();
+            }
+            coordinate(asked)
+        });
+        let config = ConsumerConfig { group: Some("g".into()), heartbeat: Duration::ZERO, ..ConsumerConfig::default() };
+        let mut consumer = Consumer::subscribe(cluster.await, config, vec!["t".into()]).unwrap();
+        while answered.try_recv().is_err() {
+            consumer.poll(Duration::ZERO).await.unwrap();
+            let must_join = matches!(&consumer.member, Some(Member::Classic(member)) if member.must_join);
+            assert!(must_join || consumer.positions().count() == 1, "{step:?}: it has a share and no position");
+        }
+        assert_eq!(consumer.positions().count(), 1, "{step:?}");
+    }
+}
+
+#[tokio::test]
+async fn records_that_count_as_read_are_given_out_before_an_error() {
+    let mut was_fetched = false;
+    let scripted = scripted::cluster(move |asked| match asked.key {
+        ApiKey::Metadata if was_fetched => Some(Bytes::new()),
+        ApiKey::Metadata => asked.metadata(&[scripted::topic("t", &[NODE, NODE])]),
+        ApiKey::Fetch => {
+            was_fetched = true;
+            let mut batch = BatchBuilder::new(BuilderOptions::default());
+            batch.append(&RecordToWrite { value: Some(b"v"), ..Default::default() });
+            let read = PartitionData { records: Some(batch.build().unwrap().into()), ..Default::default() };
+            let error_code = ErrorCode::NotLeaderOrFollower.code();
+            let moved = PartitionData { partition_index: 1, error_code, ..Default::default() };
+            let topic =
+                FetchableTopicResponse { topic: "t".into(), partitions: vec![read, moved], ..Default::default() };
+            asked.answer(&FetchResponse { responses: vec![topic], ..Default::default() })
+        }
+        _ => None,
+    });
+    let cluster = Cluster::new(ClientConfig { retry_backoff: Duration::ZERO, ..scripted.await.config().clone() });
+    let wanted = [0, 1].map(|partition| (("t".into(), partition), StartAt::Offset(0)));
+    let mut consumer = Consumer::assign(cluster, ConsumerConfig::default(), wanted.into()).await.unwrap();
+    let patience = Duration::from_secs(600);
+    assert_eq!(consumer.poll(patience).await.unwrap().len(), 1);
+    assert!(matches!(consumer.poll(patience).await, Err(ClientError::Malformed { .. })));
+}
