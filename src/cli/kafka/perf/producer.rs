@@ -416,8 +416,9 @@ impl Throttle {
 
     /// How long to wait behind record `n`, sent at `now`; a rate of 0 waits forever.
     pub(in crate::kafka) fn pause(&mut self, n: i64, now: i64) -> Option<Duration> {
-        let seconds = (now - self.start) as f32 / 1000.0;
-        if self.target < 0.0 || seconds <= 0.0 || n as f64 / f64::from(seconds) <= self.target {
+        // A whole run may fit into the first millisecond, which Kafka's tools let pass.
+        let seconds = (now - self.start).max(1) as f32 / 1000.0;
+        if self.target < 0.0 || n as f64 / f64::from(seconds) <= self.target {
             return None;
         }
         self.owed = self.owed.saturating_add(self.step);
@@ -455,6 +456,11 @@ mod tests {
         assert_eq!(throttle.pause(500, throttle.start + 1_000), None, "below the rate");
         assert_eq!(throttle.pause(1_001, throttle.start + 1_000), None, "1 ms is too short");
         assert_eq!(throttle.pause(1_002, throttle.start + 1_000), Some(Duration::from_millis(2)));
+        assert_eq!(
+            Throttle { start: 7, ..Throttle::new(2.0) }.pause(1, 7),
+            Some(Duration::from_millis(500)),
+            "at once"
+        );
         assert_eq!(Throttle::new(-1.0).pause(1_000_000, i64::MAX), None);
         assert!(Throttle { start: 0, ..Throttle::new(0.0) }.pause(1, 1_000) > Some(Duration::from_secs(3_600)));
     }
