@@ -113,7 +113,8 @@ impl<'a> Report<'a> {
         }
         let elapsed = (ended - self.start) as f64 / 1000.0;
         let fetch = ended - self.start - self.rebalance;
-        let fetching = fetch as f64 / 1000.0;
+        // What took less than a millisecond counts as one, so that its rate is finite.
+        let fetching = if fetch == 0 && self.records > 0 { 0.001 } else { fetch as f64 / 1000.0 };
         let mib = self.bytes as f64 / MIB;
         let records = self.records as f64;
         answer::row(KIND, || {

@@ -42,9 +42,9 @@ impl Counters {
         self.max_latency = self.max_latency.max(latency);
     }
 
-    /// Records and MiB a second, over milliseconds.
+    /// Records and MiB a second, over milliseconds; what took less than one counts as one.
     fn rates(&self, elapsed: i64) -> (f64, f64) {
-        let elapsed = elapsed as f64;
+        let elapsed = elapsed.max(1) as f64;
         (1000.0 * self.records as f64 / elapsed, 1000.0 * self.bytes as f64 / elapsed / MIB)
     }
 
@@ -201,6 +201,13 @@ mod tests {
         assert_eq!(all.record(1, 1, all.start + 10).unwrap(), "");
         assert!(steady.record(1, 1, steady.start + 10).unwrap().starts_with("In steady state.\n1 records sent, "));
         assert!(steady.summary().starts_with("1 steady state records sent, "));
+    }
+
+    #[test]
+    fn a_run_within_one_millisecond_has_a_finite_rate() {
+        let mut stats = Stats::new(1, 1_000, false);
+        stats.record(0, 1 << 20, stats.start);
+        assert!(stats.summary_after(0).starts_with("1 records sent, 1000.000000 records/sec (1000.00 MB/sec), "));
     }
 
     #[test]
