@@ -13,6 +13,8 @@ use logbus::wire::api::ApiKey;
 use logbus::wire::messages::create_topics::{CreatableTopic, CreateTopicsRequest};
 use logbus::wire::messages::delete_topics::DeleteTopicsRequest;
 use logbus::wire::messages::describe_cluster::DescribeClusterRequest;
+use logbus::wire::messages::list_groups::ListGroupsRequest;
+use logbus::wire::messages::list_transactions::ListTransactionsRequest;
 use logbus::wire::messages::metadata::{MetadataRequest, MetadataRequestTopic};
 
 use super::AUTHORIZER;
@@ -81,6 +83,12 @@ fn begin(admin: &mut Line) {
     });
     assert!(has_group, "no group");
     assert!(wait_until(|| admin.ask(&probes::begin_transactions(), 4).unwrap().error_code == 0), "no transactions");
+    // Lists, and requests about names that nobody has, need the other partitions of the coordinators' topics, too.
+    let has_loaded = wait_until(|| {
+        admin.ask(&ListGroupsRequest::default(), 4).unwrap().error_code == 0
+            && admin.ask(&ListTransactionsRequest::default(), 0).unwrap().error_code == 0
+    });
+    assert!(has_loaded, "the coordinators still load");
 }
 
 /// Sends everything under one set of rules.
