@@ -12,13 +12,18 @@ import time
 TICK = os.sysconf("SC_CLK_TCK")
 PAGE = os.sysconf("SC_PAGE_SIZE")
 
+# A port looks free until its server listens. Its UDP twin, held until the end, keeps this run and others from choosing it again.
+CLAIMS = []
+
 
 def free_port():
     """Below those of outgoing connections: who asks whether a server has started could reach himself there."""
     while True:
         port = random.randrange(20_000, 32_000)
-        with socket.socket() as s, contextlib.suppress(OSError):
+        with socket.socket() as s, socket.socket(type=socket.SOCK_DGRAM) as claim, contextlib.suppress(OSError):
+            claim.bind(("127.0.0.1", port))
             s.bind(("127.0.0.1", port))
+            CLAIMS.append(claim.dup())
             return port
 
 

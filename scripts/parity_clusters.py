@@ -21,13 +21,18 @@ SETTINGS = [
 # What Apache Kafka needs on one node for share groups, which the other does not have.
 SHARING = ["share.coordinator.state.topic.replication.factor=1", "share.coordinator.state.topic.min.isr=1"]
 
+# A port looks free until its server listens. Its UDP twin, held until the end, keeps this run and others from choosing it again.
+CLAIMS = []
+
 
 def free_port():
     """Below those of outgoing connections: who asks whether a server has started could reach himself there."""
     while True:
         port = random.randrange(20_000, 32_000)
-        with socket.socket() as s, contextlib.suppress(OSError):
+        with socket.socket() as s, socket.socket(type=socket.SOCK_DGRAM) as claim, contextlib.suppress(OSError):
+            claim.bind(("127.0.0.1", port))
             s.bind(("127.0.0.1", port))
+            CLAIMS.append(claim.dup())
             return port
 
 
