@@ -12,6 +12,7 @@ import org.apache.kafka.clients.consumer.ConsumerRebalanceListener;
 import org.apache.kafka.clients.consumer.ConsumerRecords;
 import org.apache.kafka.clients.consumer.KafkaConsumer;
 import org.apache.kafka.clients.consumer.OffsetAndMetadata;
+import org.apache.kafka.clients.producer.Callback;
 import org.apache.kafka.clients.producer.KafkaProducer;
 import org.apache.kafka.clients.producer.ProducerRecord;
 import org.apache.kafka.common.KafkaException;
@@ -95,9 +96,7 @@ public class Copier {
             boolean done = false;
             try {
                 for (var record : polled) {
-                    String head = sent(firstSeq++);
-                    producer.send(new ProducerRecord<>(to, record.partition(), null, ++firstValue + ":"), (told, error) ->
-                            note(error == null ? "acked" : "unknown", head + (error == null ? ",\"offset\":" + told.offset() : "")));
+                    producer.send(new ProducerRecord<>(to, record.partition(), null, ++firstValue + ":"), outcome(firstSeq++));
                 }
                 insist(() -> producer.sendOffsetsToTransaction(ends, consumer.groupMetadata()));
                 if (dice.nextInt(10) > 0) {
@@ -122,6 +121,17 @@ public class Copier {
                 consumer.seek(start.getKey(), start.getValue());
             }
         }
+    }
+
+    /** Notes what becomes of a send's batch. A send without an outcome counts as unknown. */
+    static Callback outcome(long seq) {
+        Thread sending = Thread.currentThread();
+        return (told, error) -> {
+            // A fenced producer's send() calls back with the error though it has queued the record, and the batch does so again.
+            if (Thread.currentThread() == sending) return;
+            if (error == null) note("acked", sent(seq) + ",\"offset\":" + told.offset());
+            else note("unknown", sent(seq));
+        };
     }
 
     /** Until it is done, or refused for good. */
