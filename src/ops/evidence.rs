@@ -163,7 +163,9 @@ async fn controller(cluster: &Cluster, metadata: &Metadata) -> Result<Option<i32
     let _ = cluster.metadata(Topics::None).await;
     let round_trip = begun.elapsed();
     let slowly = |usual: Duration| Instant::now() + usual.max(round_trip * ROUND_TRIPS).min(LONGEST);
-    let (until, silent_until) = (slowly(ELECTION), slowly(SILENCE));
+    // Who waits longer for slow brokers does so for a slow controller.
+    let patience = cluster.config().patience.unwrap_or_default();
+    let (until, silent_until) = (slowly(ELECTION), slowly(SILENCE).max(Instant::now() + patience));
     let mut why = NOBODY.to_owned();
     loop {
         match timeout_at(silent_until, cluster.ask_who_leads(Target::Any)).await {
@@ -216,6 +218,11 @@ fn led_by(
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::cluster::Side;
+    use crate::quorum::describe_soon;
+    use logbus_client::{ClientConfig, scripted};
+    use logbus_wire::api::ApiKey;
+    use logbus_wire::messages::describe_cluster::DescribeClusterResponse;
     use logbus_wire::messages::describe_quorum::{
         DescribeQuorumResponsePartitionData, DescribeQuorumResponseTopicData,
     };
@@ -238,5 +245,25 @@ mod tests {
         assert_eq!(led_by(answer(-1, ErrorCode::None, ""), &metadata), Err(None));
         let told = led_by(answer(3, ErrorCode::NotController, "no active controller since noon"), &metadata);
         assert_eq!(told, Err(Some("no active controller since noon".to_owned())));
+    }
+
+    /// A client with much patience, of a cluster whose controller takes longer than any that is waited for otherwise.
+    async fn slow_controller() -> Cluster {
+        let slow = scripted::cluster(|asked| match asked.key {
+            ApiKey::DescribeCluster => asked.answer(&DescribeClusterResponse::default()),
+            ApiKey::DescribeQuorum => {
+                tokio::task::block_in_place(|| std::thread::sleep(2 * SILENCE));
+                asked.answer(&answer(3, ErrorCode::None, "").unwrap())
+            }
+            _ => None,
+        });
+        Cluster::new(ClientConfig { patience: Some(Duration::from_secs(60)), ..slow.await.config().clone() })
+    }
+
+    #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
+    async fn a_slow_controller_is_waited_for_as_long_as_a_slow_broker() {
+        let (one, other) = (slow_controller().await, slow_controller().await);
+        let (evidence, quorum) = tokio::join!(Evidence::gather(&one), describe_soon(&other, Side::Brokers));
+        assert_eq!((evidence.unwrap().controller, quorum.unwrap().leader_id), (Some(3), 3));
     }
 }

@@ -29,8 +29,9 @@ pub async fn describe_soon(cluster: &Cluster, side: Side) -> Result<Quorum> {
     // A cluster that cannot be reached is another matter, and has all the time that the client gives it.
     let begun = Instant::now();
     let known = cluster::nodes(cluster, side, false).await?;
-    // Nor is one that is far away taken for one without leader.
-    let patience = ELECTION.max(begun.elapsed() * 5).min(cluster.config().api_timeout);
+    // Nor is one that is far away, or as slow as the client allows, taken for one without leader.
+    let config = cluster.config();
+    let patience = ELECTION.max(begun.elapsed() * 5).max(config.patience.unwrap_or_default()).min(config.api_timeout);
     let until = Instant::now() + patience;
     loop {
         match timeout_at(until, describe(cluster, side)).await {
@@ -42,7 +43,7 @@ pub async fn describe_soon(cluster: &Cluster, side: Side) -> Result<Quorum> {
     }
     let mut answers = JoinSet::new();
     for node in &known.nodes {
-        let (config, cluster_id) = (alone(cluster.config(), node), known.cluster_id.clone());
+        let (config, cluster_id) = (alone(config, node), known.cluster_id.clone());
         answers.spawn(async move { timeout(WORD, ask(config, cluster_id)).await.ok()?.ok() });
     }
     let told = answers.join_all().await.into_iter().flatten();
