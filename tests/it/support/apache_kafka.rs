@@ -5,6 +5,8 @@ use std::process::{Child, Command, Stdio};
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::sync::{Arc, Mutex, OnceLock};
 
+use rustix::process::Pid;
+
 use crate::support::harness::{collect, free_port, has_live_broker, logbus, ran, repository, skip, wait_until};
 
 /// The words of the storage tool, up to the file of settings.
@@ -159,6 +161,20 @@ impl ApacheKafka {
         let (port, child) = (self.port, &mut self.child);
         let is_ready = wait_until(|| has_live_broker(port) || matches!(child.try_wait(), Ok(Some(_))));
         assert!(is_ready && has_live_broker(port), "Apache Kafka did not start:\n{}", self.output());
+        self.let_it_go_first();
+    }
+
+    /// Commands give a server seconds. Beside dozens of busy threads a JVM's pause lasts that long, unless it has more than
+    /// its share of the cores. Only root may give it that, as in `make soak`.
+    fn let_it_go_first(&self) {
+        if !rustix::process::geteuid().is_root() {
+            return;
+        }
+        let threads = std::fs::read_dir(format!("/proc/{}/task", self.child.id())).expect("it runs");
+        for thread in threads.filter_map(|entry| Pid::from_raw(entry.ok()?.file_name().to_str()?.parse().ok()?)) {
+            // A thread may have ended, and a container may forbid it. Those that begin later inherit it.
+            let _ = rustix::process::setpriority_process(Some(thread), -5);
+        }
     }
 
     /// `host:port` of the broker.
