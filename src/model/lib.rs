@@ -11,6 +11,7 @@ mod principal;
 mod properties;
 mod rows;
 mod scram;
+mod suggested_command;
 pub mod text;
 mod topic;
 mod visible;
@@ -24,6 +25,7 @@ pub use principal::Principal;
 pub use properties::Properties;
 pub use rows::SortRows;
 pub use scram::ScramMechanism;
+pub use suggested_command::{SuggestedCommand, shell_quoted, shell_word};
 pub use topic::{
     OFFSETS_TOPIC, PartitionId, SHARE_STATE_TOPIC, TRANSACTIONS_TOPIC, TopicName, TopicNameError, TopicPartition,
     java_string_hash, partition_for_coordinator, partition_for_key,

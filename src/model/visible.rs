@@ -5,7 +5,7 @@ use std::fmt::Write as _;
 
 /// Whether a terminal takes it for an order: control characters of both sets, and those that turn the direction of what
 /// follows.
-const fn steers(c: char) -> bool {
+pub(crate) const fn steers(c: char) -> bool {
     matches!(c, '\0'..='\x1f' | '\x7f'..='\u{9f}' | '\u{200e}' | '\u{200f}' | '\u{202a}'..='\u{202e}' | '\u{2066}'..='\u{2069}')
 }
 
