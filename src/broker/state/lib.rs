@@ -14,3 +14,4 @@ pub mod produce;
 pub mod quotas;
 pub mod replication;
 pub mod transactions;
+pub mod voters;
