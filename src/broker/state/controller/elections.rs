@@ -51,7 +51,9 @@ impl Target {
         }
     }
 
-    /// Ends the reassignment under way, if there is one and the replicas that are to stay are all in sync.
+    /// Completes the ongoing reassignment once every added replica is in the ISR. One that lowers the replication factor
+    /// waits for all remaining replicas, so that it does not shrink the ISR further than asked
+    /// (`PartitionReassignmentReplicas.maybeCompleteReassignment`).
     fn complete_reassignment(&mut self) {
         if self.adding.is_empty() && self.removing.is_empty() {
             return;
@@ -59,7 +61,10 @@ impl Target {
         let stays =
             |ids: &Replicas| -> Replicas { ids.iter().copied().filter(|id| !self.removing.contains(id)).collect() };
         let (replicas, isr) = (stays(&self.replicas), stays(&self.isr));
-        if replicas.is_empty() || !replicas.iter().all(|id| isr.contains(id)) {
+        // A replica that an earlier plan added and this one removes is in both lists.
+        let adding = stays(&self.adding);
+        let required = if adding.len() < self.removing.len() { &replicas } else { &adding };
+        if isr.is_empty() || !required.iter().all(|id| isr.contains(id)) {
             return;
         }
         (self.replicas, self.isr) = (replicas, isr);

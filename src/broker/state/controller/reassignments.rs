@@ -1,7 +1,7 @@
 //! Partitions move from brokers to brokers (KIP-455).
 //!
-//! A reassignment first adds the new replicas to the old ones, and notes both in the partition. Once everyone who is to
-//! stay is in sync, whichever edit comes next takes the old ones away (`Target` in `elections`).
+//! A reassignment first adds the new replicas to the old ones, and notes both in the partition. Once the new replicas
+//! are in the ISR, the next change to the partition removes the old ones (`Target` in `elections`).
 
 use std::collections::BTreeSet;
 
@@ -110,9 +110,8 @@ fn change(
     target.directories = adding.iter().map(|id| (*id, default_directory(image, *id))).collect();
     target.replicas = replicas;
     target.replicas.extend(removing.iter().copied());
-    if !removing.is_empty() {
-        target.removing = removing;
-    }
+    // Also when it is empty: the new plan may keep a replica that the previous plan was removing.
+    target.removing = removing;
     // Replicas that an unfinished reassignment adds go on being added: a cancellation must know them as new.
     if !adding.is_empty() {
         target.adding = adding;

@@ -168,8 +168,7 @@ fn a_cancellation_that_would_lose_records_is_refused_unless_the_topic_allows_it(
     reassign(&mut cluster, &[3, 4]);
     in_sync(&mut cluster, &[1, 2, 3]);
     for id in [1, 2] {
-        let decision = fence_broker(&cluster.ctx(), BrokerId(id));
-        cluster.apply(&decision.records);
+        fence(&mut cluster, id);
     }
     assert_eq!(state(&cluster).leader, BrokerId(3));
     let (code, text) = cancel_it(&mut cluster);
@@ -193,6 +192,52 @@ fn a_broker_that_fails_may_be_the_last_that_a_reassignment_waited_for() {
     assert!(state(&cluster).is_reassigning(), "3 is still missing");
     assert_eq!(in_sync(&mut cluster, &[1, 3]), 0);
     assert_eq!(raw(&state(&cluster).replicas), [1, 3]);
+}
+
+fn fence(cluster: &mut Cluster, id: i32) {
+    let decision = fence_broker(&cluster.ctx(), BrokerId(id));
+    cluster.apply(&decision.records);
+}
+
+#[test]
+fn a_reassignment_does_not_wait_for_an_offline_replica_that_stays() {
+    for target in [&[1, 2, 4][..], &[1, 2, 3, 4]] {
+        let mut cluster = orders(4, &[1, 2, 3]);
+        fence(&mut cluster, 2);
+        reassign(&mut cluster, target);
+        assert!(state(&cluster).is_reassigning());
+        assert_eq!(in_sync(&mut cluster, &[1, 3, 4]), 0);
+        let partition = state(&cluster);
+        assert!(!partition.is_reassigning(), "{target:?}");
+        assert_eq!(raw(&partition.replicas), target);
+        assert!(!partition.isr.contains(&BrokerId(2)));
+    }
+}
+
+#[test]
+fn lowering_the_replication_factor_waits_for_every_replica_that_stays() {
+    for (target, isr) in [([1, 2], &[1, 3][..]), ([2, 4], &[1, 3, 4])] {
+        let mut cluster = orders(4, &[1, 2, 3]);
+        fence(&mut cluster, 2);
+        reassign(&mut cluster, &target);
+        in_sync(&mut cluster, isr);
+        assert!(state(&cluster).is_reassigning(), "{target:?}");
+        cluster.unfence(2);
+        in_sync(&mut cluster, &[isr, &[2]].concat());
+        assert_eq!(raw(&state(&cluster).replicas), target);
+    }
+}
+
+#[test]
+fn a_new_plan_can_undo_either_half_of_the_previous_one() {
+    for target in [&[1, 2][..], &[1, 2, 3]] {
+        let mut cluster = orders(3, &[1, 2]);
+        reassign(&mut cluster, &[1, 3]);
+        reassign(&mut cluster, target);
+        in_sync(&mut cluster, target);
+        let partition = state(&cluster);
+        assert_eq!((raw(&partition.replicas), partition.is_reassigning()), (target.to_vec(), false));
+    }
 }
 
 #[test]
