@@ -62,10 +62,9 @@ pub fn register_broker(
     let features = check_features(ctx.image, request)?;
 
     let mut records = Vec::new();
-    if let Some(old) = existing
-        && !same_incarnation
-    {
-        let clean = request.previous_broker_epoch == old.epoch;
+    if !same_incarnation {
+        // An unregistered broker can still be in an ELR, and no stored epoch proves that its shutdown was clean.
+        let clean = existing.is_some_and(|old| request.previous_broker_epoch == old.epoch);
         records = handover(ctx, id, Departure::Replaced { clean });
     }
     // A command of one record is not wrapped in a transaction; one of several begins with its marker.

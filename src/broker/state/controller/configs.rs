@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::decision::{Context, Decision, Refusal};
+use super::min_isr::partition_changes;
 use crate::metadata::{ConfigKind, ConfigResource, ELR_FEATURE};
 use logbus_model::{BrokerId, ErrorCode, TopicName};
 use logbus_wire::records::metadata::{ClearElrRecord, ConfigRecord, MetadataRecord};
@@ -82,6 +83,7 @@ pub fn alter_configs(
             Ok(())
         })
         .collect();
+    records.extend(partition_changes(ctx, &records));
     Decision { records, answer }.dry(validate_only)
 }
 

@@ -21,6 +21,11 @@ pub(super) fn may_lead(image: &MetadataImage, partition: &PartitionImage, id: Br
     image.is_active(id) && is_online(image, partition, id)
 }
 
+/// Returns the `min.insync.replicas` of a topic, which may exceed its replication factor.
+pub(super) fn configured_min_isr(ctx: &Context<'_>, topic: &str) -> usize {
+    ctx.topic_setting(topic, "min.insync.replicas").and_then(|v| v.trim().parse().ok()).unwrap_or(1)
+}
+
 /// The rules under which partitions of one topic are edited.
 pub(super) struct TopicEdits {
     topic: Uuid,
@@ -34,7 +39,7 @@ impl TopicEdits {
     /// Reads the topic's settings.
     pub(super) fn of(ctx: &Context<'_>, topic: &TopicImage) -> TopicEdits {
         let name = topic.name.as_str();
-        let wanted = ctx.topic_setting(name, "min.insync.replicas").and_then(|v| v.trim().parse().ok()).unwrap_or(1);
+        let wanted = configured_min_isr(ctx, name);
         // A minimum beyond the number of replicas would keep every partition under it for ever.
         let replicas = topic.partitions.first().map_or(usize::MAX, |partition| partition.replicas.len());
         TopicEdits {

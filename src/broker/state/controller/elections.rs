@@ -124,7 +124,8 @@ impl PartitionEdit<'_> {
         if leader != before.leader {
             if elr.contains(&leader) {
                 target.isr = Replicas::from_slice(&[leader]);
-                elr.retain(|id| *id != leader);
+                // If the new leader alone satisfies the minimum, it commits records that the others lack.
+                elr.retain(|id| *id != leader && self.min_isr > 1);
             }
             record.leader = leader.get();
             if unclean {

@@ -16,6 +16,7 @@ mod elections;
 mod features;
 mod handover;
 mod leaders;
+mod min_isr;
 mod partitions;
 mod placement;
 mod producer_ids;
@@ -48,5 +49,7 @@ pub use tokens::{create_token, expire_token, remove_expired_tokens, renew_token}
 pub use topics::{create_topics, delete_topics};
 pub use users::alter_scram_credentials;
 
+#[cfg(test)]
+mod elr_tests;
 #[cfg(test)]
 mod testing;
