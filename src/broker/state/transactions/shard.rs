@@ -184,7 +184,7 @@ impl Shard {
             self.write(&id, new, out);
             return Answer::Producer(Ok(producer));
         };
-        if expected.is_some_and(|asking| !known.knows(asking)) {
+        if expected.is_some_and(|asking| !known.knows(asking) && !known.awaits_markers(asking)) {
             return Answer::Producer(Err(ErrorCode::ProducerFenced));
         }
         let expected = expected.map(|asking| asking.epoch);
@@ -313,6 +313,9 @@ impl Shard {
 
 /// Whether the one who asks is the producer, and may change its transaction now.
 fn is_producer(known: &Transaction, asking: Producer) -> Result<(), ErrorCode> {
+    if known.awaits_markers(asking) {
+        return Err(ErrorCode::ConcurrentTransactions);
+    }
     if asking.id != known.producer.id {
         return Err(ErrorCode::InvalidProducerIdMapping);
     }

@@ -224,6 +224,30 @@ fn without_epochs_left_the_producer_goes_on_under_another_id() {
 }
 
 #[test]
+fn the_producer_that_an_end_returned_is_told_to_retry_until_the_markers_are_written() {
+    for (epoch, fails_over) in [(7, false), (i16::MAX - 1, false), (i16::MAX - 1, true)] {
+        let mut world = World::new();
+        world.init(None).unwrap();
+        let before = world.worn_to(epoch);
+        world.add(before, 0, NEW);
+        let next = world.end(before, Ending::Commit, NEW).unwrap();
+        if fails_over {
+            world.fail_over();
+        }
+        let retry = ErrorCode::ConcurrentTransactions;
+        let verify = Verify { id: ID.into(), producer: next, partitions: vec![("orders".into(), 0)] };
+        assert_eq!(world.add(next, 0, NEW), retry, "epoch {epoch}");
+        assert_eq!(world.ask(Command::Verify(verify)), Answer::Verified(vec![retry]));
+        assert_eq!(world.end(next, Ending::Abort, NEW), Err(retry));
+        assert_eq!(world.init(Some(next)), Err(retry));
+        assert_eq!(world.end(before, Ending::Commit, NEW), Err(retry));
+        assert_eq!(world.add(at(5, 0), 0, NEW), ErrorCode::InvalidProducerIdMapping);
+        world.mark();
+        assert_eq!(world.add(next, 0, NEW), ErrorCode::None);
+    }
+}
+
+#[test]
 fn what_takes_too_long_is_aborted_and_its_producer_may_go_on() {
     let mut world = World::new();
     let producer = world.init(None).unwrap();

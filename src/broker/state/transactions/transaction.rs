@@ -275,6 +275,12 @@ impl Transaction {
         }
     }
 
+    /// Returns whether `producer` holds the id and epoch that the pending EndTxn returned. It must retry until the markers
+    /// are written. After an epoch overflow, that id is not yet the id of this transaction.
+    pub(super) fn awaits_markers(&self, producer: Producer) -> bool {
+        self.status.marking().is_some() && self.level.ends_epochs() && producer == self.after_the_end()
+    }
+
     fn epoch_after(&self) -> ProducerEpoch {
         ProducerEpoch(self.producer.epoch.0.saturating_add(1))
     }
@@ -288,6 +294,9 @@ impl Transaction {
 
     /// What becomes of an EndTxn.
     pub(super) fn judge_end(&self, asking: Producer, ending: Ending, level: Level) -> EndVerdict {
+        if level.ends_epochs() && self.awaits_markers(asking) {
+            return EndVerdict::Refused(ErrorCode::ConcurrentTransactions);
+        }
         if level.ends_epochs() { self.judge_end_of_epoch(asking, ending) } else { self.judge_plain_end(asking, ending) }
     }
 
