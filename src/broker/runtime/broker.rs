@@ -299,7 +299,7 @@ impl Broker {
             .for_each(|count| self.transactions.engine().set_partition_count(count));
         self.transactions.set_level(&self.in_force.load(), update.new.features().level(TRANSACTION_FEATURE));
         // Before anything is followed: a bound on replication holds from the first fetch on.
-        self.configure(update, has_new_defaults, &mut config_of);
+        let lower_min_isr = self.configure(update, has_new_defaults, &mut config_of);
         for change in update.changes.for_broker(self.id, &update.old, &update.new) {
             match change {
                 LocalChange::Lead { topic, topic_id, partition, state, .. }
@@ -325,6 +325,9 @@ impl Broker {
                 }
             }
         }
+        for (partition, config) in lower_min_isr {
+            partition.configure(config);
+        }
         // Also those of which this broker had no replica: groups that it coordinates may have read them. What a start replays
         // is over: offsets that were stored without their topic's id may be of the one that has the name now.
         let deleted = update.changes.deleted_topics(&update.old, &update.new);
@@ -337,31 +340,35 @@ impl Broker {
         }
     }
 
-    /// Puts changed settings in force where they hold.
+    /// Applies changed configs, and returns those that lower `min.insync.replicas`. The caller applies them after the new
+    /// assignments: otherwise a leader that the same update replaces would commit records that its successor lacks.
     fn configure(
         &self,
         update: &MetadataUpdate,
         has_new_defaults: bool,
         config_of: &mut dyn FnMut(&str) -> Arc<PartitionConfig>,
-    ) {
+    ) -> Vec<(Arc<Partition>, Arc<PartitionConfig>)> {
         if update.changes.configs.iter().any(|resource| resource.kind == ConfigKind::Broker) {
             self.replication.configure(&update.new);
             self.configure_directories(&update.new);
         }
-        if has_new_defaults {
-            for partition in self.replicas.all() {
-                let config = config_of(partition.name().topic.as_str());
-                if partition.config() != config {
-                    partition.configure(config);
-                }
+        let partitions = if has_new_defaults {
+            self.replicas.all()
+        } else {
+            let topics = update.changes.configs.iter().filter(|resource| resource.kind == ConfigKind::Topic);
+            topics.flat_map(|topic| self.replicas.of_topic(&topic.name)).collect()
+        };
+        let mut deferred = Vec::new();
+        for partition in partitions {
+            let (old, new) = (partition.config(), config_of(partition.name().topic.as_str()));
+            if new.min_insync < old.min_insync {
+                partition.configure(Arc::new(PartitionConfig { min_insync: old.min_insync, ..(*new).clone() }));
+                deferred.push((partition, new));
+            } else if new != old {
+                partition.configure(new);
             }
-            return;
         }
-        for resource in &update.changes.configs {
-            if *resource == ConfigResource::topic(&resource.name) {
-                self.replicas.configure(&resource.name, &config_of(&resource.name));
-            }
-        }
+        deferred
     }
 }
 

@@ -393,12 +393,17 @@ impl Partition {
         Ok(())
     }
 
-    /// Takes new settings of the topic.
+    /// Takes new settings of the topic. A lower `min.insync.replicas` can commit records that were waiting for replicas.
     pub fn configure(&self, config: Arc<PartitionConfig>) {
         let mut inner = self.inner.lock();
         inner.log.set_config(Arc::clone(&config.log));
         self.config.store(Arc::clone(&config));
+        let lowers_min_isr = config.min_insync < inner.config.min_insync;
         inner.config = config;
+        if lowers_min_isr && inner.unopened.is_none() && !self.is_offline() {
+            inner.after_move(0, TimestampMs::steady());
+            self.stir(&mut inner);
+        }
     }
 
     /// Notes a disk fault: the partition is out of service until a restart, and every wait on it ends.

@@ -235,6 +235,22 @@ fn what_the_broker_writes_itself_is_committed_once_it_is_durable() {
 }
 
 #[test]
+fn lowering_min_insync_replicas_commits_the_records_that_waited_for_replicas() {
+    let t = bench(1000, &[1, 2]);
+    let set_min_isr = |min_insync| {
+        t.partition
+            .configure(Arc::new(PartitionConfig { min_insync, ..PartitionConfig::clone(&t.partition.config()) }));
+    };
+    set_min_isr(2);
+    let mut written = t.partition.append_internal(batch(None), NOW).unwrap();
+    let assignment = t.partition.lock().state.assignment().clone();
+    t.partition.assign(Assignment { isr: [ME].into_iter().collect(), partition_epoch: 2, ..assignment }).unwrap();
+    assert_eq!((state(&mut written.commit), t.visible()), (Err(TryRecvError::Empty), 0));
+    set_min_isr(1);
+    assert_eq!((state(&mut written.commit), t.visible()), (Ok(Ok(())), 1));
+}
+
+#[test]
 fn with_flush_messages_of_three_the_third_message_waits() {
     let t = bench(3, &[1]);
     assert!(t.produce(Acks::Leader).unwrap().durable.is_none());
