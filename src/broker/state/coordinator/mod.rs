@@ -77,6 +77,12 @@ pub trait Machine: Sized + Send + 'static {
         now: Now,
     ) -> OutcomeOf<Self>;
 
+    /// Handles records that are in the log but were not committed within the write timeout. Requests that are parked on
+    /// them should fail now. The records still come back through `apply` or `write_failed`.
+    fn write_timed_out(&mut self, _records: &[Self::Record], _now: Now) -> OutcomeOf<Self> {
+        Outcome::default()
+    }
+
     /// Ends the machine: every parked request is told to look for another coordinator.
     fn unload(self) -> Vec<Reply<Self::Answer>>;
 }

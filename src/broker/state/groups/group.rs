@@ -9,6 +9,7 @@ use bytes::Bytes;
 
 use super::command::{Answer, JoinAnswer, JoinedMember, Outcome, Protocol, Reply, SyncAnswer};
 use super::config::GroupConfig;
+use super::events::GroupEvent;
 use super::member::Member;
 use super::record::{GroupMetadata, Record};
 use super::replacement::Replacement;
@@ -70,6 +71,7 @@ impl JoinPhase {
 pub(super) struct Cx<'a> {
     pub(super) config: &'a GroupConfig,
     pub(super) timers: &'a mut Timers,
+    pub(super) events: &'a mut Vec<GroupEvent>,
     pub(super) now: Now,
     pub(super) out: &'a mut Outcome,
 }
@@ -82,6 +84,8 @@ pub(super) struct Group {
     pub(super) previous: GroupState,
     pub(super) state_since: TimestampMs,
     pub(super) generation: i32,
+    /// Rebalances started since this coordinator loaded the group.
+    pub(super) rebalances: u64,
     pub(super) protocol_type: Option<Arc<str>>,
     pub(super) protocol: Option<Arc<str>>,
     pub(super) leader: Option<Arc<str>>,
@@ -116,6 +120,7 @@ impl Group {
             previous: GroupState::Empty,
             state_since: since,
             generation: 0,
+            rebalances: 0,
             protocol_type: None,
             protocol: None,
             leader: None,

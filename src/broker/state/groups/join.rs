@@ -5,6 +5,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 
 use super::command::{Answer, Join, JoinAnswer, SyncAnswer};
+use super::events::{Cause, ClientReason};
 use super::group::{Cx, Group, GroupState};
 use super::member::Member;
 use super::replacement::Replacement;
@@ -14,16 +15,16 @@ use logbus_model::ErrorCode;
 
 impl Group {
     /// Handles a JoinGroup: the reply comes now, or when the join phase ends.
-    pub(super) fn join(&mut self, to: Token, join: Join, cx: &mut Cx<'_>) {
+    pub(super) fn join(&mut self, to: Token, join: Join, why: ClientReason<'_>, cx: &mut Cx<'_>) {
         if !self.accepts(&join.member_id, cx.config.max_size) {
             self.remove(&join.member_id);
             refuse(to, ErrorCode::GroupMaxSizeReached, "", cx);
         } else if !self.supports(&join.protocol_type, &join.protocols) {
             refuse(to, ErrorCode::InconsistentGroupProtocol, &join.member_id, cx);
         } else if join.member_id.is_empty() {
-            self.join_new(to, join, cx);
+            self.join_new(to, join, why, cx);
         } else {
-            self.join_existing(to, join, cx);
+            self.join_existing(to, join, why, cx);
         }
     }
 
@@ -38,13 +39,13 @@ impl Group {
         }
     }
 
-    fn join_new(&mut self, to: Token, join: Join, cx: &mut Cx<'_>) {
+    fn join_new(&mut self, to: Token, join: Join, why: ClientReason<'_>, cx: &mut Cx<'_>) {
         let prefix = join.instance_id.as_deref().unwrap_or(&join.client_id);
         let member_id: Arc<str> = format!("{prefix}-{}", join.fresh_id).into();
         if let Some(instance_id) = &join.instance_id {
             match self.statics.get(instance_id.as_str()).cloned() {
-                Some(old_id) => self.replace_static(to, join, &old_id, member_id, cx),
-                None => self.add(to, join, member_id, cx),
+                Some(old_id) => self.replace_static(to, join, &old_id, member_id, why, cx),
+                None => self.add(to, join, member_id, why, cx),
             }
         } else if join.requires_known_member_id {
             let mut lease = Lease::IDLE;
@@ -55,17 +56,19 @@ impl Group {
             self.pending_joins.insert(member_id.clone(), lease);
             refuse(to, ErrorCode::MemberIdRequired, &member_id, cx);
         } else {
-            self.add(to, join, member_id, cx);
+            self.add(to, join, member_id, why, cx);
         }
     }
 
-    fn add(&mut self, to: Token, join: Join, member_id: Arc<str>, cx: &mut Cx<'_>) {
+    fn add(&mut self, to: Token, join: Join, member_id: Arc<str>, why: ClientReason<'_>, cx: &mut Cx<'_>) {
         if self.members.is_empty() {
             self.protocol_type = Some(join.protocol_type.into());
         }
         if self.state == GroupState::PreparingRebalance && self.previous == GroupState::Empty {
             self.new_member_added = true;
         }
+        let instance_id = join.instance_id.as_deref().unwrap_or("null");
+        let reason = format!("Adding new member {member_id} with group instance id {instance_id}; {why}");
         self.insert(Member {
             id: member_id.clone(),
             instance_id: join.instance_id.map(Arc::from),
@@ -83,17 +86,17 @@ impl Group {
         // A new member cannot send heartbeats while its JoinGroup is parked, and a client that gave up and joins again
         // would leave a dead member behind each time: so the wait itself is bounded.
         self.renew_session(&member_id, cx.config.new_member_join_timeout_ms, cx.now, cx.timers);
-        self.rebalance_or_complete(cx);
+        self.rebalance_or_complete(&Cause::member(&member_id, reason), cx);
     }
 
-    fn join_existing(&mut self, to: Token, join: Join, cx: &mut Cx<'_>) {
+    fn join_existing(&mut self, to: Token, join: Join, why: ClientReason<'_>, cx: &mut Cx<'_>) {
         if self.pending_joins.contains_key(join.member_id.as_str()) {
             // Ids are handed out to dynamic members only.
             if join.instance_id.is_some() {
                 refuse(to, ErrorCode::UnknownMemberId, &join.member_id, cx);
             } else {
                 let member_id: Arc<str> = join.member_id.as_str().into();
-                self.add(to, join, member_id, cx);
+                self.add(to, join, member_id, why, cx);
             }
             return;
         }
@@ -118,8 +121,13 @@ impl Group {
                 cx.out.reply(to, Answer::Join(answer));
             }
             GroupState::PreparingRebalance | GroupState::CompletingRebalance | GroupState::Stable => {
+                let reason = if is_leader && self.state == GroupState::Stable {
+                    format!("Leader {member_id} re-joining group during {}; {why}", self.state)
+                } else {
+                    format!("Updating metadata for member {member_id} during {}; {why}", self.state)
+                };
                 self.rejoin(to, join, cx);
-                self.rebalance_or_complete(cx);
+                self.rebalance_or_complete(&Cause::member(&member_id, reason), cx);
             }
             GroupState::Empty => refuse(to, ErrorCode::UnknownMemberId, &member_id, cx),
         }
@@ -137,7 +145,15 @@ impl Group {
 
     /// A static member comes back without its id (KIP-345): it takes the old one's place under a new id, and whoever
     /// still uses the old id is fenced. In a stable group whose protocol stays the same nobody else notices.
-    fn replace_static(&mut self, to: Token, mut join: Join, old_id: &Arc<str>, new_id: Arc<str>, cx: &mut Cx<'_>) {
+    fn replace_static(
+        &mut self,
+        to: Token,
+        mut join: Join,
+        old_id: &Arc<str>,
+        new_id: Arc<str>,
+        why: ClientReason<'_>,
+        cx: &mut Cx<'_>,
+    ) {
         let old_leader = self.leader.clone();
         let Some(mut member) = self.take_over(old_id, cx) else { return };
         let replacement = Replacement::new(&member, new_id.clone());
@@ -147,6 +163,8 @@ impl Group {
         }
         self.insert(member);
         join.member_id = new_id.to_string();
+        let named =
+            format!("static member {new_id} with instance id {}", join.instance_id.as_deref().unwrap_or("null"));
         let supports_skip = join.supports_skip_assignment;
         match self.state {
             GroupState::Stable => {
@@ -158,7 +176,10 @@ impl Group {
                 self.keep_alive(&new_id, cx.now, cx.timers);
                 if self.select_protocol() != self.protocol {
                     self.park_join(&new_id, to, cx.out);
-                    self.rebalance_or_complete(cx);
+                    let reason = format!(
+                        "Group's selectedProtocol will change because {named} joined with change of protocol; {why}"
+                    );
+                    self.rebalance_or_complete(&Cause::member(&new_id, reason), cx);
                     return;
                 }
                 self.unwritten.push(replacement);
@@ -178,7 +199,7 @@ impl Group {
                 // The leader may already be assigning to the old id: a new round is the only way to reach the new one.
                 self.keep_alive(&new_id, cx.now, cx.timers);
                 self.rejoin(to, join, cx);
-                self.prepare_rebalance(cx);
+                self.prepare_rebalance(&Cause::member(&new_id, format!("Updating metadata for {named}; {why}")), cx);
             }
             GroupState::PreparingRebalance | GroupState::Empty => {
                 self.keep_alive(&new_id, cx.now, cx.timers);

@@ -1,16 +1,35 @@
 //! LeaveGroup.
 
+use std::sync::Arc;
+
 use super::command::{Leave, LeaveAnswer, Leaving};
+use super::events::{Cause, ClientReason};
 use super::group::{Cx, Group, GroupState};
 use logbus_model::ErrorCode;
 
 impl Group {
     /// Handles a LeaveGroup: one rebalance for all who left.
-    pub(super) fn leave(&mut self, leave: &Leave, cx: &mut Cx<'_>) -> LeaveAnswer {
-        let members: Vec<ErrorCode> = leave.members.iter().map(|leaving| self.leave_one(leaving, cx)).collect();
-        if members.contains(&ErrorCode::None) {
+    pub(super) fn leave(&mut self, leave: &Leave, reasons: &[Option<String>], cx: &mut Cx<'_>) -> LeaveAnswer {
+        let (mut members, mut left, mut first_reason) = (Vec::new(), Vec::new(), None);
+        for (index, leaving) in leave.members.iter().enumerate() {
+            let result = self.leave_one(leaving, cx);
+            members.push(result.as_ref().err().copied().unwrap_or(ErrorCode::None));
+            let Ok(member_id) = result else { continue };
+            let why = ClientReason(reasons.get(index).and_then(Option::as_deref));
+            let message = format!(
+                "[Group {}] Member {member_id} has left group through explicit `LeaveGroup` request; {why}",
+                self.id
+            );
+            self.log(Some(&member_id), &message, cx);
+            first_reason.get_or_insert(why);
+            left.push(member_id);
+        }
+        if let Some(why) = first_reason {
             match self.state {
-                GroupState::Stable | GroupState::CompletingRebalance => self.prepare_rebalance(cx),
+                GroupState::Stable | GroupState::CompletingRebalance => {
+                    let reason = format!("explicit `LeaveGroup` request for ({}) members; {why}", left.join(", "));
+                    self.prepare_rebalance(&Cause { member: left.first().cloned(), reason }, cx);
+                }
                 GroupState::PreparingRebalance => self.maybe_complete_join(cx),
                 GroupState::Empty => {}
             }
@@ -18,26 +37,18 @@ impl Group {
         LeaveAnswer { error: ErrorCode::None, members }
     }
 
-    fn leave_one(&mut self, leaving: &Leaving, cx: &mut Cx<'_>) -> ErrorCode {
+    /// Removes one member and returns its id.
+    fn leave_one(&mut self, leaving: &Leaving, cx: &mut Cx<'_>) -> Result<Arc<str>, ErrorCode> {
         if leaving.member_id.is_empty() {
             let holder = leaving.instance_id.as_deref().and_then(|id| self.statics.get(id).cloned());
-            return match holder {
-                Some(member_id) => {
-                    self.expel(&member_id, cx);
-                    ErrorCode::None
-                }
-                None => ErrorCode::UnknownMemberId,
-            };
+            let member_id = holder.ok_or(ErrorCode::UnknownMemberId)?;
+            self.expel(&member_id, cx);
+            return Ok(member_id);
         }
-        if self.pending_joins.remove(leaving.member_id.as_str()).is_some() {
-            return ErrorCode::None;
+        if self.pending_joins.remove(leaving.member_id.as_str()).is_none() {
+            self.validate_member(&leaving.member_id, leaving.instance_id.as_deref())?;
+            self.expel(&leaving.member_id, cx);
         }
-        match self.validate_member(&leaving.member_id, leaving.instance_id.as_deref()) {
-            Ok(()) => {
-                self.expel(&leaving.member_id, cx);
-                ErrorCode::None
-            }
-            Err(error) => error,
-        }
+        Ok(leaving.member_id.as_str().into())
     }
 }

@@ -6,6 +6,7 @@
 
 mod command;
 mod config;
+mod events;
 mod group;
 mod join;
 mod leave;
@@ -33,6 +34,7 @@ pub use command::{
     Outcome, PartitionCommit, Protocol, Reply, Sync, SyncAnswer,
 };
 pub use config::GroupConfig;
+pub use events::GroupEvent;
 pub use group::GroupState;
 pub use query::{GroupDescription, GroupListing, MemberDescription};
 pub use record::{CommittedOffset, GroupMetadata, MemberMetadata, Record};

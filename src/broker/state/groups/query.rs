@@ -53,9 +53,6 @@ pub struct MemberDescription {
 impl Shard {
     /// One committed offset.
     pub fn offset(&self, group: &str, topic: &str, partition: PartitionId) -> Option<&CommittedOffset> {
-        if !self.groups.contains_key(group) {
-            return None;
-        }
         self.offsets.get(group)?.get(topic, partition)
     }
 
@@ -66,8 +63,7 @@ impl Shard {
 
     /// Every committed offset of a group, by topic and partition.
     pub fn offsets(&self, group: &str) -> impl Iterator<Item = (&Arc<str>, PartitionId, &CommittedOffset)> {
-        let known = self.groups.contains_key(group);
-        self.offsets.get(group).filter(|_| known).into_iter().flat_map(|offsets| offsets.iter())
+        self.offsets.get(group).into_iter().flat_map(|offsets| offsets.iter())
     }
 
     /// Every group.
@@ -82,6 +78,12 @@ impl Shard {
     /// One group with its members; none where it is unknown.
     pub fn describe(&self, group: &str) -> Option<GroupDescription> {
         self.groups.get(group).map(Group::describe)
+    }
+
+    /// Returns how many rebalances each group has started since this shard was loaded. Groups that only store offsets are
+    /// left out.
+    pub fn rebalance_counts(&self) -> impl Iterator<Item = (&Arc<str>, u64)> {
+        self.groups.values().filter(|group| group.protocol_type.is_some()).map(|group| (&group.id, group.rebalances))
     }
 
     /// How many groups there are.

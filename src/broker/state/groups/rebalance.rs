@@ -5,6 +5,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 
 use super::command::{Answer, JoinAnswer, SyncAnswer};
+use super::events::Cause;
 use super::group::{Cx, Group, GroupState, JoinPhase};
 use super::timer::Timer;
 use crate::coordinator::Millis;
@@ -16,16 +17,22 @@ const RETRY_FLOOR_MS: i64 = 1_000;
 
 impl Group {
     /// Starts a rebalance where the state allows one, else sees whether the running one is complete.
-    pub(super) fn rebalance_or_complete(&mut self, cx: &mut Cx<'_>) {
+    pub(super) fn rebalance_or_complete(&mut self, cause: &Cause, cx: &mut Cx<'_>) {
         if self.state == GroupState::PreparingRebalance {
             self.maybe_complete_join(cx);
         } else {
-            self.prepare_rebalance(cx);
+            self.prepare_rebalance(cause, cx);
         }
     }
 
     /// Starts a join phase.
-    pub(super) fn prepare_rebalance(&mut self, cx: &mut Cx<'_>) {
+    pub(super) fn prepare_rebalance(&mut self, cause: &Cause, cx: &mut Cx<'_>) {
+        self.rebalances += 1;
+        let message = format!(
+            "Preparing to rebalance group {} in state {} with old generation {} (reason: {}).",
+            self.id, self.state, self.generation, cause.reason
+        );
+        self.log(cause.member.as_deref(), &message, cx);
         if self.state == GroupState::CompletingRebalance {
             self.fail_syncs(ErrorCode::RebalanceInProgress, cx);
         }
@@ -91,6 +98,8 @@ impl Group {
         let absent: Vec<Arc<str>> =
             self.members.values().filter(|m| m.joining.is_none() && !m.is_static()).map(|m| m.id.clone()).collect();
         for member_id in absent {
+            let message = format!("Group {} removed dynamic members who haven't joined: [{member_id}]", self.id);
+            self.log(Some(&member_id), &message, cx);
             self.remove(&member_id);
         }
         if !self.members.is_empty() && !self.elect_joined_leader() {
@@ -100,9 +109,16 @@ impl Group {
         }
         self.next_generation(cx.now);
         if self.state == GroupState::Empty {
+            self.log(None, &format!("Group {} with generation {} is now empty.", self.id, self.generation), cx);
             cx.out.records.push(self.record());
             return;
         }
+        let size = self.members.len();
+        self.log(
+            None,
+            &format!("Stabilized group {} generation {} with {size} members.", self.id, self.generation),
+            cx,
+        );
         let ids: Vec<Arc<str>> = self.members.keys().cloned().collect();
         for id in ids {
             let members = if self.is_leader(&id) { self.joined_members() } else { Vec::new() };
@@ -145,10 +161,12 @@ impl Group {
         self.sync_deadline = None;
         let waits = matches!(self.state, GroupState::CompletingRebalance | GroupState::Stable);
         if waits && !self.pending_syncs.is_empty() {
-            for member_id in std::mem::take(&mut self.pending_syncs) {
-                self.remove(&member_id);
+            let expired: Vec<Arc<str>> = std::mem::take(&mut self.pending_syncs).into_iter().collect();
+            for member_id in &expired {
+                self.remove(member_id);
             }
-            self.prepare_rebalance(cx);
+            let reason = format!("Removing [{}] on pending sync request expiration", expired.join(", "));
+            self.prepare_rebalance(&Cause { member: expired.first().cloned(), reason }, cx);
         }
     }
 
@@ -164,9 +182,14 @@ impl Group {
         if self.members.get(member_id).is_none_or(super::member::Member::is_waiting) {
             return;
         }
+        let message = format!("Member {member_id} in group {} has failed, removing it from the group.", self.id);
+        self.log(Some(member_id), &message, cx);
         self.expel(member_id, cx);
         match self.state {
-            GroupState::Stable | GroupState::CompletingRebalance => self.prepare_rebalance(cx),
+            GroupState::Stable | GroupState::CompletingRebalance => {
+                let reason = format!("removing member {member_id} on heartbeat expiration");
+                self.prepare_rebalance(&Cause::member(member_id, reason), cx);
+            }
             GroupState::PreparingRebalance if self.everyone_joined() => self.complete_join_unless_initial(cx),
             GroupState::PreparingRebalance | GroupState::Empty => {}
         }

@@ -4,9 +4,11 @@ use std::collections::HashMap;
 use std::sync::Arc;
 
 use super::command::{
-    Answer, Command, Commit, DeleteOffsets, JoinAnswer, LeaveAnswer, Outcome, Reply, SyncAnswer, write_error,
+    Answer, Command, Commit, DeleteOffsets, Join, JoinAnswer, Leave, LeaveAnswer, Outcome, Reply, SyncAnswer,
+    write_error,
 };
 use super::config::GroupConfig;
+use super::events::{Cause, ClientReason, GroupEvent};
 use super::group::{Cx, Group, GroupState};
 use super::offsets::{self, Offsets};
 use super::open_transactions::OpenTransactions;
@@ -23,6 +25,7 @@ pub struct Shard {
     pub(super) offsets: Offsets,
     pub(super) open: OpenTransactions,
     pub(super) timers: Timers,
+    events: Vec<GroupEvent>,
     loading: bool,
 }
 
@@ -39,6 +42,7 @@ impl Machine for Shard {
             offsets: Offsets::default(),
             open: OpenTransactions::default(),
             timers: Timers::default(),
+            events: Vec::new(),
             loading: true,
         }
     }
@@ -94,15 +98,21 @@ impl Machine for Shard {
 
     fn loaded(&mut self, now: Now) -> Outcome {
         self.loading = false;
+        self.adopt_orphaned_offsets(now);
         let mut out = Outcome::default();
-        let Shard { config, groups, timers, .. } = self;
+        let Shard { config, groups, timers, events, .. } = self;
         for group in groups.values_mut() {
             let members: Vec<Arc<str>> = group.members.keys().cloned().collect();
             for member in &members {
                 group.keep_alive(member, now, timers);
             }
             if members.len() > config.max_size {
-                group.prepare_rebalance(&mut Cx { config, timers, now, out: &mut out });
+                let (id, size, max) = (&group.id, members.len(), config.max_size);
+                let reason = format!("Freshly-loaded group {id} (size {size}) is over capacity {max}");
+                group.prepare_rebalance(
+                    &Cause { member: None, reason },
+                    &mut Cx { config, timers, events, now, out: &mut out },
+                );
             }
         }
         self.schedule_expiry(now);
@@ -128,45 +138,14 @@ impl Machine for Shard {
                 let answer = self.commit(commit, true, now, &mut out);
                 out.reply(to, Answer::Commit(answer));
             }
-            Command::Join(join) => {
-                let is_new = !self.groups.contains_key(join.group.as_str());
-                if is_new {
-                    if !join.member_id.is_empty() {
-                        let error = JoinAnswer::error(ErrorCode::UnknownMemberId, join.member_id.into());
-                        out.reply(to, Answer::Join(error));
-                        return out;
-                    }
-                    let id: Arc<str> = join.group.as_str().into();
-                    self.groups.insert(id.clone(), Group::new(id, now.wall));
-                }
-                let group_id = join.group.clone();
-                let kept = self.with_group(&group_id, now, &mut out, |group, cx| {
-                    group.join(to, join, cx);
-                    // The log learns of a group before its members do. One that took nobody in was never there.
-                    let kept = !is_new || !group.members.is_empty() || !group.pending_joins.is_empty();
-                    if is_new && kept && cx.out.records.is_empty() {
-                        cx.out.records.push(group.newborn_record());
-                    }
-                    kept
-                });
-                if kept == Some(false) {
-                    self.groups.remove(group_id.as_str());
-                }
-            }
+            Command::Join(join) => return self.join(to, join, None, now),
             Command::Sync(sync) => {
                 let group_id = sync.group.clone();
                 if self.with_group(&group_id, now, &mut out, |group, cx| group.sync(to, sync, cx)).is_none() {
                     out.reply(to, Answer::Sync(SyncAnswer::error(ErrorCode::UnknownMemberId)));
                 }
             }
-            Command::Leave(leave) => {
-                let unknown = || LeaveAnswer {
-                    error: ErrorCode::None,
-                    members: vec![ErrorCode::UnknownMemberId; leave.members.len()],
-                };
-                let answer = self.with_group(&leave.group, now, &mut out, |group, cx| group.leave(&leave, cx));
-                out.reply(to, Answer::Leave(answer.unwrap_or_else(unknown)));
-            }
+            Command::Leave(leave) => return self.leave(to, &leave, &[], now),
             Command::DeleteOffsets(delete) => {
                 let answer = self.delete_offsets(delete, now, &mut out);
                 out.reply(to, Answer::DeleteOffsets(answer));
@@ -230,6 +209,17 @@ impl Machine for Shard {
         out
     }
 
+    fn write_timed_out(&mut self, records: &[Record], now: Now) -> Outcome {
+        let mut out = Outcome::default();
+        for record in records {
+            if let Record::Group { group, value: Some(saved) } = record {
+                let code = write_error(ErrorCode::RequestTimedOut);
+                self.with_group(group, now, &mut out, |group, cx| group.assignment_lost(saved, code, cx));
+            }
+        }
+        out
+    }
+
     fn unload(mut self) -> Vec<Reply> {
         let mut replies = Vec::new();
         for group in self.groups.values_mut() {
@@ -240,6 +230,58 @@ impl Machine for Shard {
 }
 
 impl Shard {
+    /// Handles [`Command::Join`] with the reason that the client sent (KIP-800).
+    pub fn join(&mut self, to: Token, join: Join, reason: Option<&str>, now: Now) -> Outcome {
+        let mut out = Outcome::default();
+        let is_new = !self.groups.contains_key(join.group.as_str());
+        if is_new {
+            if !join.member_id.is_empty() {
+                let error = JoinAnswer::error(ErrorCode::UnknownMemberId, join.member_id.into());
+                out.reply(to, Answer::Join(error));
+                return out;
+            }
+            let id: Arc<str> = join.group.as_str().into();
+            self.groups.insert(id.clone(), Group::new(id, now.wall));
+        }
+        let group_id = join.group.clone();
+        let kept = self.with_group(&group_id, now, &mut out, |group, cx| {
+            group.join(to, join, ClientReason(reason), cx);
+            // The log learns of a group before its members do. One that took nobody in was never there.
+            let kept = !is_new || !group.members.is_empty() || !group.pending_joins.is_empty();
+            if is_new && kept && cx.out.records.is_empty() {
+                cx.out.records.push(group.newborn_record());
+            }
+            kept
+        });
+        if kept == Some(false) {
+            self.groups.remove(group_id.as_str());
+        }
+        out
+    }
+
+    /// Handles [`Command::Leave`] with the reasons that the client sent, in the order of the members (KIP-800).
+    pub fn leave(&mut self, to: Token, leave: &Leave, reasons: &[Option<String>], now: Now) -> Outcome {
+        let mut out = Outcome::default();
+        let unknown =
+            || LeaveAnswer { error: ErrorCode::None, members: vec![ErrorCode::UnknownMemberId; leave.members.len()] };
+        let answer = self.with_group(&leave.group, now, &mut out, |group, cx| group.leave(leave, reasons, cx));
+        out.reply(to, Answer::Leave(answer.unwrap_or_else(unknown)));
+        out
+    }
+
+    /// Returns the events since the last call, oldest first.
+    pub fn take_events(&mut self) -> Vec<GroupEvent> {
+        std::mem::take(&mut self.events)
+    }
+
+    /// Creates a simple group for offsets whose group has no classic metadata. When Kafka converts a classic group to another
+    /// protocol (KIP-848, KIP-1071), it writes a classic tombstone and keeps the offsets.
+    fn adopt_orphaned_offsets(&mut self, now: Now) {
+        for id in self.offsets.groups().chain(self.open.iter().map(|held| &held.group)) {
+            self.groups.entry(id.clone()).or_insert_with(|| Group::new(id.clone(), now.wall));
+        }
+    }
+
     /// A commit is in the log. Offsets without a group are a consumer's that manages its own partitions: a simple group.
     fn commit_landed(&mut self, group: &Arc<str>, committed_at: TimestampMs) {
         if !self.loading {
@@ -255,11 +297,11 @@ impl Shard {
             self.groups.insert(group.clone(), Group::from_metadata(group, saved));
             return;
         }
-        let Shard { config, groups, timers, .. } = self;
+        let Shard { config, groups, timers, events, .. } = self;
         match groups.get_mut(&group) {
             Some(live) => {
                 live.replacements_written(&saved);
-                live.assignment_committed(&saved, &mut Cx { config, timers, now, out });
+                live.assignment_committed(&saved, &mut Cx { config, timers, events, now, out });
             }
             None if saved.members.is_empty() => {
                 groups.insert(group.clone(), Group::from_metadata(group, saved));
@@ -275,14 +317,14 @@ impl Shard {
         out: &mut Outcome,
         act: impl FnOnce(&mut Group, &mut Cx<'_>) -> T,
     ) -> Option<T> {
-        let Shard { config, groups, timers, .. } = self;
-        groups.get_mut(group).map(|group| act(group, &mut Cx { config, timers, now, out }))
+        let Shard { config, groups, timers, events, .. } = self;
+        groups.get_mut(group).map(|group| act(group, &mut Cx { config, timers, events, now, out }))
     }
 
     fn commit(&mut self, commit: Commit, is_transactional: bool, now: Now, out: &mut Outcome) -> Vec<ErrorCode> {
         let refuse = |error| vec![error; commit.offsets.len()];
-        let Shard { config, groups, timers, offsets, .. } = self;
-        let cx = &mut Cx { config, timers, now, out };
+        let Shard { config, groups, timers, events, offsets, .. } = self;
+        let cx = &mut Cx { config, timers, events, now, out };
         let id = match groups.get_mut(commit.group.as_str()) {
             Some(group) => {
                 if let Err(error) = group.validate_commit(&commit, is_transactional) {
@@ -307,11 +349,11 @@ impl Shard {
         now: Now,
         out: &mut Outcome,
     ) -> Result<Vec<ErrorCode>, ErrorCode> {
-        let Shard { config, groups, timers, offsets, open, .. } = self;
+        let Shard { config, groups, timers, events, offsets, open, .. } = self;
         let group = groups.get(delete.group.as_str()).ok_or(ErrorCode::GroupIdNotFound)?;
         group.validate_offset_delete()?;
         let offsets = offsets.get(&group.id);
-        Ok(offsets::delete(group, offsets, open, delete, &mut Cx { config, timers, now, out }))
+        Ok(offsets::delete(group, offsets, open, delete, &mut Cx { config, timers, events, now, out }))
     }
 
     fn delete_group(&self, group: &str, out: &mut Outcome) -> ErrorCode {
@@ -368,8 +410,8 @@ impl Shard {
 
     /// Tombstones for offsets whose retention is over, and for groups that are left with nothing.
     fn expire_offsets(&mut self, now: Now, out: &mut Outcome) {
-        let Shard { config, groups, timers, offsets, open, .. } = self;
-        let cx = &mut Cx { config, timers, now, out };
+        let Shard { config, groups, timers, events, offsets, open, .. } = self;
+        let cx = &mut Cx { config, timers, events, now, out };
         for id in offsets.groups() {
             let (group, Some(held)) = (groups.get(id), offsets.get(id)) else { continue };
             if held.is_busy() {

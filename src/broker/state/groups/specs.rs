@@ -1,5 +1,6 @@
 //! The group protocol, rule by rule.
 
+mod events;
 mod offsets;
 mod static_members;
 

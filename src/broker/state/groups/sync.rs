@@ -6,6 +6,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 
 use super::command::{Answer, Heartbeat, Sync, SyncAnswer};
+use super::events::Cause;
 use super::group::{Cx, Group, GroupState};
 use super::record::GroupMetadata;
 use crate::coordinator::Token;
@@ -99,7 +100,8 @@ impl Group {
         if still_awaited {
             self.assignment_in_flight = false;
             self.fail_syncs(error, cx);
-            self.prepare_rebalance(cx);
+            let reason = format!("Error {} when storing group assignment during SyncGroup", error.name());
+            self.prepare_rebalance(&Cause { member: self.leader.clone(), reason }, cx);
         }
     }
 

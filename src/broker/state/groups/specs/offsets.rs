@@ -279,3 +279,30 @@ fn a_group_that_is_deleted_takes_along_what_open_transactions_hold() {
     end_transaction(&mut w, 7, true);
     assert_eq!(w.committed("t"), None);
 }
+
+#[test]
+fn offsets_survive_the_tombstone_that_kafka_writes_when_a_group_changes_its_protocol() {
+    let mut w = world();
+    let member = w.stable("a");
+    w.commit(&member, 1, "t", 10);
+    w.log.push(Record::Group { group: GROUP.into(), value: None });
+    w.fail_over();
+    assert_eq!((w.committed("t"), w.shard.offsets(GROUP).count()), (Some(10), 1));
+    assert_eq!((w.state(), w.shard.list().count()), (GroupState::Empty, 1));
+    assert_eq!(w.delete_group(), ErrorCode::None);
+    w.fail_over();
+    assert_eq!((w.committed("t"), w.shard.list().count()), (None, 0));
+}
+
+#[test]
+fn transactional_offsets_survive_a_change_of_protocol_before_their_marker() {
+    let mut w = world();
+    w.commit("", -1, "t", 10);
+    let mut shard = Shard::new(Arc::new(GroupConfig::default()));
+    assert!(shard.apply_in_transaction(ProducerId(7), w.log[0].clone(), w.now).is_empty());
+    assert!(shard.apply(Record::Group { group: GROUP.into(), value: None }, w.now).is_empty());
+    assert!(shard.loaded(w.now).is_empty());
+    assert!(shard.end_transaction(ProducerId(7), true, w.now).is_empty());
+    w.shard = shard;
+    assert_eq!((w.committed("t"), w.state()), (Some(10), GroupState::Empty));
+}
