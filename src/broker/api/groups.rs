@@ -50,21 +50,28 @@ pub async fn join_group(
     }
     let protocols = request.protocols.into_iter();
     let answer = coordinator
-        .join(Join {
-            group: request.group_id,
-            member_id: request.member_id,
-            instance_id: request.group_instance_id,
-            client_id: cx.client_id.clone(),
-            client_host: cx.client_host.clone(),
-            session_timeout_ms: request.session_timeout_ms,
-            // Version 0 has one timeout for both.
-            rebalance_timeout_ms: if version == 0 { request.session_timeout_ms } else { request.rebalance_timeout_ms },
-            protocol_type: request.protocol_type,
-            protocols: protocols.map(|p| Protocol { name: p.name.into(), metadata: own(&p.metadata) }).collect(),
-            fresh_id: uuid::Uuid::new_v4().to_string(),
-            requires_known_member_id: version >= 4,
-            supports_skip_assignment: version >= 9,
-        })
+        .join_with_reason(
+            Join {
+                group: request.group_id,
+                member_id: request.member_id,
+                instance_id: request.group_instance_id,
+                client_id: cx.client_id.clone(),
+                client_host: cx.client_host.clone(),
+                session_timeout_ms: request.session_timeout_ms,
+                // Version 0 has one timeout for both.
+                rebalance_timeout_ms: if version == 0 {
+                    request.session_timeout_ms
+                } else {
+                    request.rebalance_timeout_ms
+                },
+                protocol_type: request.protocol_type,
+                protocols: protocols.map(|p| Protocol { name: p.name.into(), metadata: own(&p.metadata) }).collect(),
+                fresh_id: uuid::Uuid::new_v4().to_string(),
+                requires_known_member_id: version >= 4,
+                supports_skip_assignment: version >= 9,
+            },
+            request.reason.as_deref(),
+        )
         .await;
     join_response(version, answer)
 }
@@ -168,7 +175,8 @@ pub async fn leave_group(
         .iter()
         .map(|m| Leaving { member_id: m.member_id.clone(), instance_id: m.group_instance_id.clone() })
         .collect();
-    let answer = coordinator.leave(Leave { group: request.group_id, members }).await;
+    let reasons: Vec<_> = leaving.iter().map(|m| m.reason.clone()).collect();
+    let answer = coordinator.leave_with_reasons(Leave { group: request.group_id, members }, &reasons).await;
     let mut response = LeaveGroupResponse { error_code: answer.error as i16, ..LeaveGroupResponse::default() };
     if single {
         if answer.error == ErrorCode::None {

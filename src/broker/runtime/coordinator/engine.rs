@@ -205,7 +205,8 @@ impl<M: Persisted> Engine<M> {
         self.in_time(shard.submit_in(transaction, command)).await
     }
 
-    async fn in_time<A>(&self, answer: impl Future<Output = Result<A, ErrorCode>>) -> Result<A, ErrorCode> {
+    /// Waits for a response for at most the write timeout.
+    pub(crate) async fn in_time<A>(&self, answer: impl Future<Output = Result<A, ErrorCode>>) -> Result<A, ErrorCode> {
         tokio::time::timeout(self.0.write_timeout, answer).await.unwrap_or(Err(ErrorCode::CoordinatorNotAvailable))
     }
 
@@ -239,7 +240,8 @@ impl<M: Persisted> Inner<M> {
                     tracing::info!(topic, partition, records, foreign, broken, took_ms, "coordinator loaded");
                 }
                 let log = Arc::clone(&self.log);
-                let shard = LiveShard::start(machine, partition, epoch, log, self.clock, self.max_batch);
+                let shard =
+                    LiveShard::start(machine, partition, epoch, log, self.clock, self.max_batch, self.write_timeout);
                 if let Some(hear) = self.served.get() {
                     hear(Arc::clone(&shard));
                 }

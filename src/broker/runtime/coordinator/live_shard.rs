@@ -1,9 +1,11 @@
 //! One machine at work: requests take its lock, one task writes for it, one keeps its time.
 
+mod writer;
+
 use std::collections::HashMap;
-use std::mem;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::Duration;
 
 use parking_lot::Mutex;
 use tokio::sync::{Notify, oneshot, watch};
@@ -11,9 +13,9 @@ use tokio::sync::{Notify, oneshot, watch};
 use super::Persisted;
 use super::clock::Clock;
 use super::log::CoordinatorLog;
-use super::pack::{Batch, Then, Transaction, Write, pack};
+use super::pack::{Transaction, Write};
 use logbus_model::{ErrorCode, LeaderEpoch, PartitionId};
-use logbus_state::coordinator::{Millis, OutcomeOf, Replies, Reply, Token};
+use logbus_state::coordinator::{Millis, Now, OutcomeOf, Reply, Token};
 use logbus_wire::batch::EndTxnMarker;
 
 /// Writes that may wait behind the one under way. A partition that cannot commit must not fill the memory with commits
@@ -31,6 +33,8 @@ pub struct LiveShard<M: Persisted> {
     clock: Clock,
     /// Largest batch to append.
     max_batch: usize,
+    /// How long requests wait for a batch that is not committed.
+    write_timeout: Duration,
     state: Mutex<State<M>>,
     /// Rings when the earliest deadline moved forward, and at the end.
     timer: Notify,
@@ -71,8 +75,10 @@ impl<M: Persisted> LiveShard<M> {
         log: Arc<dyn CoordinatorLog>,
         clock: Clock,
         max_batch: usize,
+        write_timeout: Duration,
     ) -> Arc<LiveShard<M>> {
         let outcome = machine.loaded(clock.now());
+        machine.log_events();
         let state = State {
             machine: Some(machine),
             waiting: HashMap::new(),
@@ -87,6 +93,7 @@ impl<M: Persisted> LiveShard<M> {
             log,
             clock,
             max_batch,
+            write_timeout,
             state: Mutex::new(state),
             timer: Notify::new(),
             finished: watch::Sender::new(0),
@@ -103,7 +110,15 @@ impl<M: Persisted> LiveShard<M> {
     /// NOT_COORDINATOR when the leadership is lost before the answer is known, COORDINATOR_NOT_AVAILABLE for what can come
     /// again while too many writes wait.
     pub async fn submit(self: &Arc<Self>, command: M::Command) -> Result<M::Answer, ErrorCode> {
-        self.submit_as(command, None).await
+        self.submit_as(M::can_come_again(&command), None, |machine, to, now| machine.handle(to, command, now)).await
+    }
+
+    /// Like [`LiveShard::submit`], for a request that carries more than a command can hold.
+    pub(crate) async fn submit_with(
+        self: &Arc<Self>,
+        handle: impl FnOnce(&mut M, Token, Now) -> OutcomeOf<M>,
+    ) -> Result<M::Answer, ErrorCode> {
+        self.submit_as(false, None, handle).await
     }
 
     /// The same as a part of a transaction: what is written for it counts once that is committed.
@@ -115,22 +130,25 @@ impl<M: Persisted> LiveShard<M> {
         transaction: Transaction,
         command: M::Command,
     ) -> Result<M::Answer, ErrorCode> {
-        self.submit_as(command, Some(transaction)).await
+        let is_retriable = M::can_come_again(&command);
+        self.submit_as(is_retriable, Some(transaction), |machine, to, now| machine.handle(to, command, now)).await
     }
 
     async fn submit_as(
         self: &Arc<Self>,
-        command: M::Command,
+        is_retriable: bool,
         transaction: Option<Transaction>,
+        handle: impl FnOnce(&mut M, Token, Now) -> OutcomeOf<M>,
     ) -> Result<M::Answer, ErrorCode> {
         let waiter = {
             let mut state = self.state.lock();
-            if state.queue.len() >= MAX_QUEUED && M::can_come_again(&command) {
+            if state.queue.len() >= MAX_QUEUED && is_retriable {
                 return Err(ErrorCode::CoordinatorNotAvailable);
             }
             let token = Token(self.tokens.fetch_add(1, Ordering::Relaxed));
             let machine = state.machine.as_mut().ok_or(ErrorCode::NotCoordinator)?;
-            let mut outcome = machine.handle(token, command, self.clock.now());
+            let mut outcome = handle(machine, token, self.clock.now());
+            machine.log_events();
             // The usual case: one reply, nothing to write. It needs no channel.
             let simple = outcome.records.is_empty() && outcome.replies.len() == 1 && outcome.replies[0].to == token;
             if let Some(reply) = simple.then(|| outcome.replies.pop()).flatten() {
@@ -243,6 +261,7 @@ impl<M: Persisted> LiveShard<M> {
                 let mut state = self.state.lock();
                 let Some(machine) = &mut state.machine else { return };
                 let outcomes = machine.tick(self.clock.now());
+                machine.log_events();
                 let deadline = machine.next_deadline();
                 state.alarm = deadline;
                 for outcome in outcomes {
@@ -259,79 +278,5 @@ impl<M: Persisted> LiveShard<M> {
                 None => bell.await,
             }
         }
-    }
-
-    /// Writes until there is nothing to write.
-    async fn write(self: Arc<Self>) {
-        loop {
-            let writes = {
-                let mut state = self.state.lock();
-                if state.queue.is_empty() || state.machine.is_none() {
-                    state.writing = false;
-                    return;
-                }
-                mem::take(&mut state.queue)
-            };
-            let mut failed = None;
-            for batch in pack::<M>(writes, self.max_batch, self.clock.now().wall) {
-                let transaction = batch.transaction().copied();
-                let result = match failed {
-                    None => {
-                        let terms = transaction.map(|transaction| transaction.terms).unwrap_or_default();
-                        self.log.append(self.partition, self.epoch, batch.bytes.clone(), terms).await.map(|_| ())
-                    }
-                    // What was decided after a write that failed may rest on it: it fails as well.
-                    Some(error) => Err(error),
-                };
-                // A producer that is refused is its own trouble: nothing rests on what it wants.
-                if transaction.is_none() {
-                    failed = result.err();
-                }
-                self.finish(batch, result);
-            }
-        }
-    }
-
-    fn finish(self: &Arc<Self>, batch: Batch<M>, result: Result<(), ErrorCode>) {
-        let mut state = self.state.lock();
-        let now = self.clock.now();
-        let Some(machine) = &mut state.machine else { return };
-        match (batch.then, result) {
-            (Then::Apply(records, replies, transaction), Ok(())) => {
-                let mut released = Replies::new();
-                for record in records {
-                    released.extend(match transaction {
-                        None => machine.apply(record, now),
-                        Some(Transaction { producer, .. }) => machine.apply_in_transaction(producer, record, now),
-                    });
-                }
-                released.extend(replies);
-                state.release(released);
-                self.wake_timer(&state);
-            }
-            (Then::Apply(records, replies, transaction), Err(error)) => {
-                if transaction.is_none() {
-                    tracing::warn!(
-                        topic = M::TOPIC,
-                        partition = self.partition,
-                        records = records.len(),
-                        error = error.name(),
-                        "a coordinator could not write to its log"
-                    );
-                }
-                let outcome = machine.write_failed(records, replies, error, now);
-                self.take(&mut state, outcome, None);
-            }
-            (Then::End(Transaction { producer, .. }, marker, done), result) => {
-                if result.is_ok() {
-                    let replies = machine.end_transaction(producer, marker.committed, now);
-                    state.release(replies);
-                }
-                // Who asked may have gone, and comes again then.
-                let _ = done.send(result);
-            }
-        }
-        drop(state);
-        self.finished.send_modify(|done| *done += batch.ends);
     }
 }

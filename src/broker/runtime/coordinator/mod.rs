@@ -41,4 +41,7 @@ pub trait Persisted: Machine {
     /// # Errors
     /// [`DecodeError`] where it is not what its type says.
     fn decode(key: &[u8], value: Option<&[u8]>) -> Result<Option<Self::Record>, DecodeError>;
+
+    /// Logs the events that the machine has recorded since the last call.
+    fn log_events(&mut self) {}
 }

@@ -42,6 +42,13 @@ impl Persisted for Shard {
     fn decode(key: &[u8], value: Option<&[u8]>) -> Result<Option<Record>, DecodeError> {
         decode(key, value)
     }
+
+    fn log_events(&mut self) {
+        for event in self.take_events() {
+            let (group, member) = (&*event.group, event.member.as_deref());
+            tracing::info!(group, generation = event.generation, member, "{}", event.message);
+        }
+    }
 }
 
 pub(super) fn encode(record: &Record) -> (Bytes, Option<Bytes>) {

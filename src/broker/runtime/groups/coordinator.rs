@@ -120,6 +120,13 @@ impl GroupCoordinator {
         self.0.live_shards().1.iter().filter_map(|shard| shard.read(Shard::group_count).ok()).sum()
     }
 
+    /// Returns how many rebalances each group has started since this broker became its coordinator.
+    pub fn rebalance_counts(&self) -> Vec<(Arc<str>, u64)> {
+        let of_shard =
+            |machine: &Shard| machine.rebalance_counts().map(|(id, n)| (Arc::clone(id), n)).collect::<Vec<_>>();
+        self.0.live_shards().1.iter().filter_map(|shard| shard.read(of_shard).ok()).flatten().collect()
+    }
+
     /// Waits until the writes that are under way at a shard are decided.
     ///
     /// # Errors
@@ -131,14 +138,19 @@ impl GroupCoordinator {
 
     /// JoinGroup.
     pub async fn join(&self, join: Join) -> JoinAnswer {
+        self.join_with_reason(join, None).await
+    }
+
+    /// JoinGroup, with the reason that the client sent (KIP-800).
+    pub(crate) async fn join_with_reason(&self, join: Join, reason: Option<&str>) -> JoinAnswer {
         let member_id: Arc<str> = join.member_id.as_str().into();
-        match self.try_join(join).await {
+        match self.try_join(join, reason).await {
             Ok(answer) => answer,
             Err(error) => JoinAnswer::error(error, member_id),
         }
     }
 
-    async fn try_join(&self, join: Join) -> Result<JoinAnswer, ErrorCode> {
+    async fn try_join(&self, join: Join, reason: Option<&str>) -> Result<JoinAnswer, ErrorCode> {
         check_group(&join.group)?;
         let config = self.0.config();
         if join.session_timeout_ms < config.min_session_timeout_ms
@@ -151,8 +163,8 @@ impl GroupCoordinator {
         if texts.into_iter().chain(names).any(|text| text.len() > LONGEST_TEXT) {
             return Err(ErrorCode::InvalidRequest);
         }
-        let group = join.group.clone();
-        match self.0.submit(&group, Command::Join(join)).await? {
+        let shard = self.0.shard(&join.group)?;
+        match shard.submit_with(|machine, to, now| machine.join(to, join, reason, now)).await? {
             Answer::Join(answer) => Ok(answer),
             _ => Err(ErrorCode::UnknownServerError),
         }
@@ -188,9 +200,15 @@ impl GroupCoordinator {
 
     /// LeaveGroup.
     pub async fn leave(&self, leave: Leave) -> LeaveAnswer {
-        let group = leave.group.clone();
-        let answer = match check_group(&group) {
-            Ok(()) => self.0.write(&group, Command::Leave(leave)).await,
+        self.leave_with_reasons(leave, &[]).await
+    }
+
+    /// LeaveGroup, with the reasons that the client sent, in the order of the members (KIP-800).
+    pub(crate) async fn leave_with_reasons(&self, leave: Leave, reasons: &[Option<String>]) -> LeaveAnswer {
+        let answer = match check_group(&leave.group).and_then(|()| self.0.shard(&leave.group)) {
+            Ok(shard) => {
+                self.0.in_time(shard.submit_with(|machine, to, now| machine.leave(to, &leave, reasons, now))).await
+            }
             Err(error) => Err(error),
         };
         let fail = |error| LeaveAnswer { error, members: Vec::new() };
@@ -237,7 +255,8 @@ impl GroupCoordinator {
         transaction: Transaction,
         marker: EndTxnMarker,
     ) -> Result<(), ErrorCode> {
-        self.0.shard_at(partition)?.end_transaction(transaction, marker).await
+        let shard = self.0.shard_at(partition)?;
+        self.0.in_time(shard.end_transaction(transaction, marker)).await
     }
 
     /// OffsetFetch of some partitions, in order; none where nothing is committed. With `stable` the answer reflects every

@@ -8,7 +8,7 @@ use super::*;
 use crate::runtime::coordinator::MemoryLog;
 use logbus_model::{ErrorCode, LeaderEpoch, Offset, ProducerEpoch, ProducerId, TimestampMs, TopicName, Uuid};
 use logbus_state::groups::{
-    Commit, GroupConfig, Heartbeat, Join, JoinAnswer, Leave, Leaving, PartitionCommit, Protocol, Sync,
+    Answer, Command, Commit, GroupConfig, Heartbeat, Join, JoinAnswer, Leave, Leaving, PartitionCommit, Protocol, Sync,
 };
 use logbus_wire::batch::{BatchBuilder, BuilderOptions, EndTxnMarker, RecordToWrite, end_txn_batch};
 
@@ -179,6 +179,34 @@ async fn a_client_does_not_wait_longer_for_the_log_than_the_commit_timeout() {
     assert_eq!(coordinator.offsets("g", &[(Arc::from("t"), 0)], true).await, Err(ErrorCode::NotCoordinator));
     assert_eq!(coordinator.all_offsets("g", true).await, Err(ErrorCode::NotCoordinator));
     assert_eq!(committed(&coordinator, "g", "t").await, None);
+}
+
+#[tokio::test]
+async fn writes_behind_an_uncommitted_batch_time_out_and_are_never_written() {
+    let log = MemoryLog::held();
+    let coordinator = leading(&log, CoordinatorSettings { commit_timeout: Duration::ZERO, ..settings() }).await;
+    let shard = coordinator.engine().shard("g").unwrap();
+    let timed_out = Ok(Answer::Commit(vec![ErrorCode::CoordinatorNotAvailable]));
+    for offset in [1, 2] {
+        assert_eq!(shard.submit(Command::Commit(commit("g", "t", offset))).await, timed_out);
+    }
+    assert!(!coordinator.engine().settled(&shard).await, "the first commit is still undecided");
+    log.commit(2);
+    shard.settled().await;
+    assert_eq!((committed(&coordinator, "g", "t").await, log.appends()), (Some(1), 1));
+}
+
+#[tokio::test]
+async fn a_sync_group_request_times_out_when_its_assignment_is_not_committed() {
+    let log = MemoryLog::held();
+    log.commit(1);
+    let coordinator = leading(&log, CoordinatorSettings { commit_timeout: Duration::ZERO, ..settings() }).await;
+    let member = joined(&coordinator, "g").await.member_id.to_string();
+    assert_eq!(coordinator.sync(sync("g", &member, "all")).await.error, ErrorCode::CoordinatorNotAvailable);
+    log.commit(1);
+    coordinator.engine().shard("g").unwrap().settled().await;
+    assert_eq!(coordinator.describe("g").unwrap().unwrap().state.name(), "PreparingRebalance");
+    assert_eq!(coordinator.rebalance_counts(), [(Arc::from("g"), 2)]);
 }
 
 #[tokio::test]

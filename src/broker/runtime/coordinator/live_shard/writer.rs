@@ -1,0 +1,141 @@
+//! The task that appends the writes of a shard, one batch at a time.
+//!
+//! A batch that is in the log may still be committed, so the writer has to wait for its result. Requests do not: they fail
+//! after the write timeout, and so do the writes that are queued behind the batch.
+
+use std::collections::VecDeque;
+use std::mem;
+use std::sync::Arc;
+use std::time::Duration;
+
+use super::super::Persisted;
+use super::super::pack::{Batch, Then, Transaction, Write, pack};
+use super::LiveShard;
+use logbus_model::ErrorCode;
+use logbus_state::coordinator::Replies;
+
+/// Keeps a write timeout of zero from turning the wait into a busy loop.
+const MIN_WRITE_TIMEOUT: Duration = Duration::from_millis(10);
+
+impl<M: Persisted> LiveShard<M> {
+    /// Writes until the queue is empty.
+    pub(super) async fn write(self: Arc<Self>) {
+        loop {
+            let writes = {
+                let mut state = self.state.lock();
+                if state.queue.is_empty() || state.machine.is_none() {
+                    state.writing = false;
+                    return;
+                }
+                mem::take(&mut state.queue)
+            };
+            let mut batches = VecDeque::from(pack::<M>(writes, self.max_batch, self.clock.now().wall));
+            let mut failed = None;
+            while let Some(mut batch) = batches.pop_front() {
+                let result = match failed {
+                    None => self.append(&mut batch, &mut batches).await,
+                    // What was decided after a write that failed may rest on it: it fails as well.
+                    Some(error) => Err(error),
+                };
+                // Later writes do not depend on the transactional offsets of a producer.
+                if let (None, Err(error)) = (batch.transaction(), result) {
+                    failed = Some(error);
+                    let (topic, partition, error) = (M::TOPIC, self.partition, error.name());
+                    tracing::warn!(topic, partition, error, "a coordinator could not write to its log");
+                }
+                self.finish(batch.then, result);
+                self.finished.send_modify(|done| *done += batch.ends);
+            }
+        }
+    }
+
+    /// Appends a batch and waits for its result. Each time the write timeout passes, `later` and the queue are failed.
+    async fn append(self: &Arc<Self>, batch: &mut Batch<M>, later: &mut VecDeque<Batch<M>>) -> Result<(), ErrorCode> {
+        let terms = batch.transaction().map(|transaction| transaction.terms).unwrap_or_default();
+        let mut appending = self.log.append(self.partition, self.epoch, batch.bytes.clone(), terms);
+        let timeout = self.write_timeout.max(MIN_WRITE_TIMEOUT);
+        let mut has_timed_out = false;
+        loop {
+            if let Ok(result) = tokio::time::timeout(timeout, &mut appending).await {
+                return result.map(|_| ());
+            }
+            if self.state.lock().machine.is_none() {
+                return Err(ErrorCode::NotLeaderOrFollower);
+            }
+            if !mem::replace(&mut has_timed_out, true) {
+                tracing::warn!(
+                    topic = M::TOPIC,
+                    partition = self.partition,
+                    "a coordinator write was not committed within {} ms, so requests fail with COORDINATOR_NOT_AVAILABLE \
+                     until it is; check the ISR and min.insync.replicas of the partition",
+                    timeout.as_millis()
+                );
+                self.fail_requests(&mut batch.then);
+            }
+            // `finished` counts writes in order, so these count only once the batch before them has its result.
+            batch.ends += self.fail_unwritten(mem::take(later));
+        }
+    }
+
+    /// Fails the requests that wait for a batch. Its records are kept, to be applied if it is committed.
+    fn fail_requests(self: &Arc<Self>, then: &mut Then<M>) {
+        let Then::Apply(records, replies, _) = then else { return };
+        let mut state = self.state.lock();
+        let now = self.clock.now();
+        let Some(machine) = &mut state.machine else { return };
+        let failed = machine.write_failed(Vec::new(), mem::take(replies), ErrorCode::RequestTimedOut, now);
+        let parked = machine.write_timed_out(records, now);
+        machine.log_events();
+        self.take(&mut state, failed, None);
+        self.take(&mut state, parked, None);
+    }
+
+    /// Fails `batches` and the queue, none of which is in the log. Returns the number of writes.
+    fn fail_unwritten(self: &Arc<Self>, batches: VecDeque<Batch<M>>) -> u64 {
+        let queue = mem::take(&mut self.state.lock().queue);
+        let queued = queue.into_iter().map(|write| match write {
+            Write::Outcome(outcome, transaction) => (Then::Apply(outcome.records, outcome.replies, transaction), 1),
+            Write::End(transaction, marker, done) => (Then::End(transaction, marker, done), 1),
+        });
+        let mut writes = 0;
+        for (then, ends) in batches.into_iter().map(|batch| (batch.then, batch.ends)).chain(queued) {
+            self.finish(then, Err(ErrorCode::RequestTimedOut));
+            writes += ends;
+        }
+        writes
+    }
+
+    /// Applies a batch that was committed, or fails one that is not in the log.
+    fn finish(self: &Arc<Self>, then: Then<M>, result: Result<(), ErrorCode>) {
+        let mut state = self.state.lock();
+        let now = self.clock.now();
+        let Some(machine) = &mut state.machine else { return };
+        match (then, result) {
+            (Then::Apply(records, replies, transaction), Ok(())) => {
+                let mut released = Replies::new();
+                for record in records {
+                    released.extend(match transaction {
+                        None => machine.apply(record, now),
+                        Some(Transaction { producer, .. }) => machine.apply_in_transaction(producer, record, now),
+                    });
+                }
+                released.extend(replies);
+                state.release(released);
+                self.wake_timer(&state);
+            }
+            (Then::Apply(records, replies, _), Err(error)) => {
+                let outcome = machine.write_failed(records, replies, error, now);
+                machine.log_events();
+                self.take(&mut state, outcome, None);
+            }
+            (Then::End(Transaction { producer, .. }, marker, done), result) => {
+                if result.is_ok() {
+                    let replies = machine.end_transaction(producer, marker.committed, now);
+                    state.release(replies);
+                }
+                // Who asked may have gone, and comes again then.
+                let _ = done.send(result);
+            }
+        }
+    }
+}
