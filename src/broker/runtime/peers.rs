@@ -1,15 +1,18 @@
 //! Other brokers, for what coordinators and leaders ask of each other, and what this node shows to them.
 
 pub mod listeners;
+mod pool;
 pub mod security;
 
 use std::collections::HashMap;
+use std::hash::{DefaultHasher, Hash, Hasher};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use arc_swap::ArcSwap;
 use parking_lot::Mutex;
 
+use self::pool::Pool;
 use self::security::Toward;
 use super::metadata::MetadataCache;
 use logbus_client::{ClientConfig, ClientError, Connection, Security};
@@ -21,13 +24,14 @@ use logbus_wire::schema::Request;
 /// The TLS of this node's listeners, by their names. Each is replaced when its certificate is.
 pub type ListenersTls = Vec<(String, Arc<ArcSwap<ListenerTls>>)>;
 
-/// One connection to each broker that was asked something.
+/// Connections to other brokers.
 #[derive(Debug)]
 pub struct Peers {
     metadata: Arc<MetadataCache>,
     listener: String,
     client: ClientConfig,
-    connections: Mutex<HashMap<BrokerId, Connection>>,
+    /// By broker and API key, so that stuck markers cannot use up the connections for verifications.
+    connections: Mutex<HashMap<(BrokerId, i16), Pool<Connection>>>,
     shown: OnceLock<ListenersTls>,
 }
 
@@ -72,6 +76,17 @@ impl Peers {
     /// # Errors
     /// When it is not there, or gave no answer.
     pub async fn ask<R: Request>(&self, id: BrokerId, request: &R) -> Result<R::Response, ClientError> {
+        self.ask_about(id, (), request).await
+    }
+
+    /// Sends a request that can wait for `subject` at the broker, such as a set of partitions. Responses arrive in order, so
+    /// requests share a connection only if they have the same subject.
+    pub(crate) async fn ask_about<R: Request>(
+        &self,
+        id: BrokerId,
+        subject: impl Hash,
+        request: &R,
+    ) -> Result<R::Response, ClientError> {
         let endpoint = {
             let image = self.metadata.peek();
             let endpoint = image.broker(id).and_then(|broker| broker.endpoint(&self.listener));
@@ -80,15 +95,13 @@ impl Peers {
         let unknown =
             || ClientError::Unreachable { tried: vec![(format!("broker {id}"), "it has no address".to_owned())] };
         let endpoint = endpoint.ok_or_else(unknown)?;
-        let known = self.connections.lock().get(&id).cloned();
-        let connection = match known.filter(|known| !known.is_closed() && known.address() == endpoint) {
-            Some(connection) => connection,
-            None => {
-                let connection = Connection::open(&endpoint, &self.client).await?;
-                self.connections.lock().insert(id, connection.clone());
-                connection
-            }
-        };
-        connection.send(request).await
+        let mut hasher = DefaultHasher::new();
+        subject.hash(&mut hasher);
+        let is_usable = |connection: &Connection| !connection.is_closed() && connection.address() == endpoint;
+        let lease = self.connections.lock().entry((id, R::KEY.code())).or_default().lease(hasher.finish(), is_usable);
+        let connection = lease.connection().get_or_try_init(|| Connection::open(&endpoint, &self.client)).await?;
+        let response = connection.send(request).await?;
+        lease.release();
+        Ok(response)
     }
 }

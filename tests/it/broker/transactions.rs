@@ -12,6 +12,7 @@ use serde_json::Value;
 use super::clients::java_program;
 use crate::support::apache_kafka::class_path;
 use crate::support::harness::{Broker, Ran, logbus, ran, wait_until};
+use crate::support::local_cluster::LocalCluster;
 use crate::support::talk::Talk;
 
 /// The last version of AddPartitionsToTxn that producers send.
@@ -51,11 +52,15 @@ fn begin(talk: &Talk, id: &str, timeout_ms: i32) -> InitProducerIdResponse {
 
 /// Has partition 0 of topic `t` join the producer's transaction.
 fn join(talk: &Talk, id: &str, producer: &InitProducerIdResponse) -> ErrorCode {
+    add_partition(talk, id, producer, 0)
+}
+
+fn add_partition(talk: &Talk, id: &str, producer: &InitProducerIdResponse, partition: i32) -> ErrorCode {
     let request = AddPartitionsToTxnRequest {
         v3_and_below_transactional_id: id.to_owned(),
         v3_and_below_producer_id: producer.producer_id,
         v3_and_below_producer_epoch: producer.producer_epoch,
-        v3_and_below_topics: vec![AddPartitionsToTxnTopic { name: "t".to_owned(), partitions: vec![0] }],
+        v3_and_below_topics: vec![AddPartitionsToTxnTopic { name: "t".to_owned(), partitions: vec![partition] }],
         ..Default::default()
     };
     let answer = talk.ask_in(&request, BY_PRODUCER);
@@ -220,4 +225,59 @@ fn a_transaction_that_begins_while_the_last_one_still_ends_is_taken() {
         assert_eq!(ended.error_code, 0);
         (producer.producer_id, producer.producer_epoch) = (ended.producer_id, ended.producer_epoch);
     }
+}
+
+#[test]
+fn a_marker_that_one_partition_rejects_is_written_once_to_the_others() {
+    let broker = Broker::start();
+    let talk = Talk::with(&broker.bootstrap());
+    talk.create("t", 2, &[]);
+    let producer = begin(&talk, "fenced", 600_000);
+    for partition in [0, 1] {
+        assert_eq!(add_partition(&talk, "fenced", &producer, partition), ErrorCode::None);
+    }
+    assert_eq!(write(&talk, "fenced", &producer, 0), ErrorCode::None);
+    let mut higher_epoch = BatchBuilder::new(BuilderOptions {
+        producer_id: ProducerId(producer.producer_id),
+        producer_epoch: ProducerEpoch(producer.producer_epoch + 1),
+        base_sequence: Sequence(0),
+        ..BuilderOptions::default()
+    });
+    higher_epoch.append(&RecordToWrite { timestamp: TimestampMs::now(), value: Some(b"v"), ..Default::default() });
+    assert_eq!(talk.produce("t", 1, higher_epoch.build().unwrap()).error_code, 0);
+    assert_eq!(end(&talk, "fenced", &producer, true), ErrorCode::None);
+    let is_complete = || json(&broker, "transactions describe fenced")[0]["state"] == "CompleteCommit";
+    assert!(wait_until(|| talk.fetch("t", 0, 0).high_watermark > 2 || is_complete()));
+    assert_eq!(talk.fetch("t", 0, 0).high_watermark, 2, "one record and one marker");
+    broker.log_with("marker for partition t-1 has permanently failed with error INVALID_PRODUCER_EPOCH");
+}
+
+#[test]
+fn a_stuck_marker_does_not_delay_other_transactions_between_the_same_brokers() {
+    // No timeout may end the wait of the first marker.
+    let settings = [
+        "request.timeout.ms=600000",
+        "broker.session.timeout.ms=600000",
+        "replica.lag.time.max.ms=600000",
+        "transaction.state.log.min.isr=1",
+    ];
+    let cluster = LocalCluster::start(3, &settings);
+    let coordinator = cluster.controller();
+    let (leader, paused) = (coordinator % 3 + 1, (coordinator + 1) % 3 + 1);
+    cluster.tool(&format!("topics create __transaction_state --assignment {coordinator}"));
+    cluster.tool(&format!("topics create t --assignment {leader}:{paused},{leader}:{coordinator}"));
+    cluster.wait_until_in_sync();
+    let talk_to = |id: i32| Talk::with(cluster.bootstrap().split(',').nth(id as usize - 1).unwrap());
+    let (talk, leader) = (talk_to(coordinator), talk_to(leader));
+    let (stuck, other) = (begin(&talk, "stuck", 600_000), begin(&talk, "other", 600_000));
+    assert_eq!(add_partition(&talk, "stuck", &stuck, 0), ErrorCode::None);
+    assert!(wait_until(|| leader.fetch("t", 0, 0).error_code == 0));
+    cluster.done(&format!("pause {paused}"));
+    assert_eq!(end(&talk, "stuck", &stuck, true), ErrorCode::None);
+    assert!(wait_until(|| leader.fetch("t", 0, 1).error_code == 0), "the marker is appended");
+
+    assert_eq!(add_partition(&talk, "other", &other, 1), ErrorCode::None);
+    assert_eq!(end(&talk, "other", &other, true), ErrorCode::None);
+    assert!(wait_until(|| end(&talk, "other", &other, true) == ErrorCode::None), "the second transaction completes");
+    assert_eq!(end(&talk, "stuck", &stuck, true), ErrorCode::ConcurrentTransactions);
 }

@@ -1,154 +1,218 @@
-//! Takes ends that a coordinator has decided to the partitions of their transactions, for as long as it takes.
+//! Writes the markers of committed and aborted transactions, and then completes them in the coordinator's log.
 
-use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::collections::{BTreeMap, HashMap};
+use std::mem;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use tokio::task::JoinSet;
+use tokio::time::{Instant, sleep, sleep_until};
 
 use super::markers::write_markers;
 use crate::runtime::broker::Broker;
 use crate::runtime::coordinator::LiveShard;
 use logbus_model::{BrokerId, ErrorCode, PartitionId, Uuid};
-use logbus_state::transactions::{Command, Ending, Partition, Producer, Shard, Transaction};
+use logbus_state::transactions::{Answer, Command, Ending, Partition, Producer, Shard, Transaction};
 use logbus_wire::messages::write_txn_markers::{
     WritableTxnMarker, WritableTxnMarkerTopic, WriteTxnMarkersRequest, WriteTxnMarkersResponse,
 };
+
+#[cfg(test)]
+mod tests;
 
 /// Pauses between two tries: a leader that is elected is there soon, one that is down may be so for long.
 const FIRST_PAUSE: Duration = Duration::from_millis(5);
 const LONGEST_PAUSE: Duration = Duration::from_secs(1);
 
+/// The way to the leaders of partitions.
+trait Leaders: Clone + Send + Sync + 'static {
+    /// Returns the leader, [`BrokerId::NONE`] if there is none at present, or `None` if the partition was deleted.
+    fn leader_of(&self, partition: &Partition) -> Option<BrokerId>;
+
+    /// Sends the markers for `partitions` to their leader. Returns `None` if no response arrives.
+    fn send(
+        &self,
+        leader: BrokerId,
+        partitions: &[Partition],
+        request: WriteTxnMarkersRequest,
+    ) -> impl Future<Output = Option<WriteTxnMarkersResponse>> + Send;
+}
+
+impl Leaders for Weak<Broker> {
+    fn leader_of(&self, (topic, partition): &Partition) -> Option<BrokerId> {
+        let Some(broker) = self.upgrade() else { return Some(BrokerId::NONE) };
+        broker.leader_of(topic, Uuid::ZERO, *partition).map(|(leader, _)| leader)
+    }
+
+    async fn send(
+        &self,
+        leader: BrokerId,
+        partitions: &[Partition],
+        request: WriteTxnMarkersRequest,
+    ) -> Option<WriteTxnMarkersResponse> {
+        let broker = self.upgrade()?;
+        if leader == broker.id {
+            return Some(write_markers(&broker, request).await);
+        }
+        broker.peers.ask_about(leader, partitions, &request).await.ok()
+    }
+}
+
 /// Has markers written for all that a coordinator decides, until it leads no more.
 pub async fn end_decided(broker: Weak<Broker>, shard: Arc<LiveShard<Shard>>) {
+    run(broker, shard).await;
+}
+
+async fn run(leaders: impl Leaders, shard: Arc<LiveShard<Shard>>) {
     let mut decided = shard.decided();
-    let mut at_work: JoinSet<(Arc<str>, Producer)> = JoinSet::new();
-    let mut ending: HashMap<Arc<str>, Producer> = HashMap::new();
+    // Dropping the set stops its tasks when this broker is no longer the coordinator.
+    let mut tasks: JoinSet<Option<(Arc<str>, Producer)>> = JoinSet::new();
+    // A transaction that cannot be completed stays in this map, so that its markers are not written again.
+    let mut started: HashMap<Arc<str>, Producer> = HashMap::new();
     loop {
         decided.borrow_and_update();
-        let is_new = |(id, ended): &(&Arc<str>, &Transaction)| ending.get(*id) != Some(&ended.producer);
+        let is_new = |(id, ended): &(&Arc<str>, &Transaction)| started.get(*id) != Some(&ended.producer);
         let found = shard.read(|machine| {
             let new = machine.unmarked().filter(is_new);
             new.map(|(id, transaction)| (Arc::clone(id), transaction.clone())).collect::<Vec<_>>()
         });
         let Ok(found) = found else { return };
         for (id, transaction) in found {
-            ending.insert(Arc::clone(&id), transaction.producer);
-            at_work.spawn(end(Weak::clone(&broker), Arc::clone(&shard), id, transaction));
+            started.insert(Arc::clone(&id), transaction.producer);
+            let (leaders, shard) = (leaders.clone(), Arc::clone(&shard));
+            tasks.spawn(async move {
+                send_markers(&leaders, &id, &transaction, shard.epoch().get()).await.ok()?;
+                complete(&shard, &id, &transaction).await;
+                Some((id, transaction.producer))
+            });
         }
         tokio::select! {
             changed = decided.changed() => if changed.is_err() { return },
-            Some(done) = at_work.join_next() => if let Ok((id, producer)) = done
-                && ending.get(&id) == Some(&producer)
+            Some(done) = tasks.join_next() => if let Ok(Some((id, producer))) = done
+                && started.get(&id) == Some(&producer)
             {
-                ending.remove(&id);
+                started.remove(&id);
             },
         }
     }
 }
 
-/// Has the markers of one transaction written, and its coordinator told.
-async fn end(
-    broker: Weak<Broker>,
-    shard: Arc<LiveShard<Shard>>,
-    id: Arc<str>,
-    transaction: Transaction,
-) -> (Arc<str>, Producer) {
-    let producer = transaction.producer;
-    let mut left = transaction.partitions.clone();
-    let mut pause = FIRST_PAUSE;
-    loop {
-        if left.is_empty() {
-            match shard.submit(Command::Marked { id: Arc::clone(&id), producer }).await {
-                // Not written for now: it is to be said again.
-                Err(ErrorCode::CoordinatorNotAvailable) => {}
-                Ok(logbus_state::transactions::Answer::Done(ErrorCode::CoordinatorNotAvailable)) => {}
-                _ => return (id, producer),
-            }
-        } else {
-            let Some(broker) = broker.upgrade() else { return (id, producer) };
-            match mark(&broker, &shard, &transaction, &left).await {
-                Ok(marked) => left.retain(|partition| !marked.contains(partition)),
-                // Another coordinator has taken over, or another producer: the end is theirs.
-                Err(Fenced) => return (id, producer),
-            }
-            if left.is_empty() {
-                continue;
-            }
-        }
-        tokio::time::sleep(pause).await;
-        pause = (pause * 2).min(LONGEST_PAUSE);
-        // Whoever leads now finishes it.
-        if shard.read(|_| ()).is_err() {
-            return (id, producer);
-        }
-    }
-}
+/// This coordinator must not complete the transaction. Usually a partition has seen a marker of a newer coordinator.
+struct Abandoned;
 
-/// A partition knows of a later coordinator, or a later producer.
-struct Fenced;
-
-/// Sends markers to the leaders of partitions; gives those that need none any more.
-async fn mark(
-    broker: &Arc<Broker>,
-    shard: &LiveShard<Shard>,
+/// Sends markers until every partition has accepted its marker or rejected it for good. A leader that does not respond
+/// does not delay the retries to the others.
+async fn send_markers(
+    leaders: &impl Leaders,
+    id: &str,
     transaction: &Transaction,
-    partitions: &BTreeSet<Partition>,
-) -> Result<BTreeSet<Partition>, Fenced> {
-    let mut marked = BTreeSet::new();
-    let mut by_leader: BTreeMap<BrokerId, BTreeMap<Arc<str>, Vec<PartitionId>>> = BTreeMap::new();
-    for (topic, partition) in partitions {
-        match broker.leader_of(topic, Uuid::ZERO, *partition) {
-            // The topic is gone, and with it what was written.
-            None => drop(marked.insert((Arc::clone(topic), *partition))),
-            Some((BrokerId::NONE, _)) => {}
-            Some((leader, _)) => {
-                by_leader.entry(leader).or_default().entry(Arc::clone(topic)).or_default().push(*partition);
+    coordinator_epoch: i32,
+) -> Result<(), Abandoned> {
+    let mut unsent: Vec<Partition> = transaction.partitions.iter().cloned().collect();
+    let mut requests = JoinSet::new();
+    let (mut pause, mut result) = (FIRST_PAUSE, Ok(()));
+    loop {
+        let mut by_leader: BTreeMap<BrokerId, Vec<Partition>> = BTreeMap::new();
+        for partition in mem::take(&mut unsent) {
+            match leaders.leader_of(&partition) {
+                // The topic is gone, and with it what was written.
+                None => {}
+                Some(BrokerId::NONE) => unsent.push(partition),
+                Some(leader) => by_leader.entry(leader).or_default().push(partition),
             }
         }
-    }
-    let mut asked = JoinSet::new();
-    for (leader, topics) in by_leader {
-        let (broker, request) = (Arc::clone(broker), request(transaction, shard.epoch().get(), &topics));
-        asked.spawn(async move {
-            if leader == broker.id {
-                Ok(write_markers(&broker, request).await)
-            } else {
-                broker.peers.ask(leader, &request).await
-            }
-        });
-    }
-    for answer in asked.join_all().await {
-        // A leader that is not there is asked again, or its successor.
-        let Ok(WriteTxnMarkersResponse { markers }) = answer else { continue };
-        for topic in markers.into_iter().flat_map(|marker| marker.topics) {
-            let name: Arc<str> = topic.name.into();
-            for result in topic.partitions {
-                match ErrorCode::from_code(result.error_code) {
-                    ErrorCode::None => drop(marked.insert((Arc::clone(&name), result.partition_index))),
-                    ErrorCode::InvalidProducerEpoch | ErrorCode::TransactionCoordinatorFenced => return Err(Fenced),
-                    _ => {}
+        for (leader, partitions) in by_leader {
+            let (leaders, request) = (leaders.clone(), request(transaction, coordinator_epoch, &partitions));
+            requests.spawn(async move {
+                let response = leaders.send(leader, &partitions, request).await;
+                errors(partitions, response)
+            });
+        }
+        let retry_at = Instant::now() + pause;
+        pause = (pause * 2).min(LONGEST_PAUSE);
+        loop {
+            let responded = tokio::select! {
+                Some(responded) = requests.join_next() => responded,
+                () = sleep_until(retry_at), if !unsent.is_empty() => break,
+                else => return result,
+            };
+            // A task that panicked may not have written its markers, so the transaction must not complete.
+            let Ok(errors) = responded else { return Err(Abandoned) };
+            for (partition, error) in errors {
+                match error {
+                    ErrorCode::None => {}
+                    // The producer has a higher epoch there, so the partition holds nothing that this marker could end.
+                    ErrorCode::InvalidProducerEpoch => log_rejection(id, &partition, error),
+                    ErrorCode::TransactionCoordinatorFenced => {
+                        log_rejection(id, &partition, error);
+                        result = Err(Abandoned);
+                    }
+                    _ => unsent.push(partition),
                 }
             }
         }
     }
-    Ok(marked)
 }
 
-fn request(
-    transaction: &Transaction,
-    coordinator_epoch: i32,
-    topics: &BTreeMap<Arc<str>, Vec<PartitionId>>,
-) -> WriteTxnMarkersRequest {
-    let topic = |(name, partitions): (&Arc<str>, &Vec<PartitionId>)| WritableTxnMarkerTopic {
-        name: name.to_string(),
-        partition_indexes: partitions.clone(),
+fn log_rejection(transactional_id: &str, (topic, partition): &Partition, error: ErrorCode) {
+    tracing::warn!(
+        transactional_id,
+        "Sending the transaction marker for partition {topic}-{partition} has permanently failed with error {}",
+        error.name()
+    );
+}
+
+/// Pairs each partition with its error code. One that the response lacks gets a retriable error.
+fn errors(partitions: Vec<Partition>, response: Option<WriteTxnMarkersResponse>) -> Vec<(Partition, ErrorCode)> {
+    let mut errors: BTreeMap<Partition, ErrorCode> =
+        partitions.into_iter().map(|partition| (partition, ErrorCode::NetworkException)).collect();
+    for topic in response.into_iter().flat_map(|response| response.markers).flat_map(|marker| marker.topics) {
+        let name: Arc<str> = topic.name.into();
+        for result in topic.partitions {
+            if let Some(error) = errors.get_mut(&(Arc::clone(&name), result.partition_index)) {
+                *error = ErrorCode::from_code(result.error_code);
+            }
+        }
+    }
+    errors.into_iter().collect()
+}
+
+/// Writes the record that completes a transaction. While that fails, on a full disk for example, only this write is retried.
+async fn complete(shard: &Arc<LiveShard<Shard>>, id: &Arc<str>, transaction: &Transaction) {
+    let mut pause = FIRST_PAUSE;
+    let mut is_writable = true;
+    loop {
+        let marked = Command::Marked { id: Arc::clone(id), producer: transaction.producer };
+        if is_writable && shard.submit(marked).await == Ok(Answer::Done(ErrorCode::None)) {
+            return;
+        }
+        sleep(pause).await;
+        pause = (pause * 2).min(LONGEST_PAUSE);
+        // A write that timed out may be committed later. A retry must then not complete the producer's next transaction,
+        // which has the same epoch before KIP-890.
+        let pending = shard.read(|machine| {
+            let is_same = machine.transaction(id) == Some(transaction);
+            is_same.then(|| machine.unmarked().any(|(other, _)| other == id))
+        });
+        let Ok(Some(has_no_pending_write)) = pending else { return };
+        is_writable = has_no_pending_write;
+    }
+}
+
+fn request(transaction: &Transaction, coordinator_epoch: i32, partitions: &[Partition]) -> WriteTxnMarkersRequest {
+    let mut topics: BTreeMap<&str, Vec<PartitionId>> = BTreeMap::new();
+    for (topic, partition) in partitions {
+        topics.entry(topic).or_default().push(*partition);
+    }
+    let topic = |(name, partition_indexes): (&str, Vec<PartitionId>)| WritableTxnMarkerTopic {
+        name: name.to_owned(),
+        partition_indexes,
     };
     let marker = WritableTxnMarker {
         producer_id: transaction.producer.id.get(),
         producer_epoch: transaction.producer.epoch.get(),
         transaction_result: transaction.status.marking() == Some(Ending::Commit),
-        topics: topics.iter().map(topic).collect(),
+        topics: topics.into_iter().map(topic).collect(),
         coordinator_epoch,
         transaction_version: i8::try_from(transaction.level.0).unwrap_or(0),
     };

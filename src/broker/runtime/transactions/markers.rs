@@ -1,6 +1,7 @@
 //! Markers that end transactions in the partitions that this broker leads (WriteTxnMarkers).
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use futures_util::future::join_all;
 
@@ -64,8 +65,10 @@ async fn end_in(
     let (Transaction { producer, epoch, terms }, now) = (transaction, TimestampMs::now());
     let batch = end_txn_batch(producer, epoch, end, now, Offset::ZERO, LeaderEpoch::NONE);
     let appended = partition.append_under(batch.into(), terms, now)?;
-    match appended.commit {
-        Some(commit) => commit.await.unwrap_or(Err(ErrorCode::NotLeaderOrFollower)),
-        None => Ok(()),
+    let Some(commit) = appended.commit else { return Ok(()) };
+    let timeout = Duration::from_millis(u64::try_from(broker.config.request_timeout_ms()).unwrap_or(0));
+    match tokio::time::timeout(timeout, commit).await {
+        Ok(result) => result.unwrap_or(Err(ErrorCode::NotLeaderOrFollower)),
+        Err(_) => Err(ErrorCode::RequestTimedOut),
     }
 }

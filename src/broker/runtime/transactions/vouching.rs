@@ -93,7 +93,8 @@ async fn ask(broker: &Arc<Broker>, asker: &Asker, partitions: &[Partition]) -> V
         topics: partitions.iter().map(topic).collect(),
     };
     let request = AddPartitionsToTxnRequest { transactions: vec![transaction], ..Default::default() };
-    let Ok(answer) = broker.peers.ask(leader, &request).await else { return of_all(ErrorCode::NetworkException) };
+    let answer = broker.peers.ask_about(leader, coordinator, &request).await;
+    let Ok(answer) = answer else { return of_all(ErrorCode::NetworkException) };
     if answer.error_code != 0 {
         return of_all(ErrorCode::from_code(answer.error_code));
     }
