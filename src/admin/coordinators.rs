@@ -15,6 +15,9 @@ pub(super) fn collect(broker: &Broker, page: &mut Page) {
             page.add(&metrics::GROUPS_BY_STATE, &[("protocol", "classic"), ("state", state)], n);
         }
     }
+    for (group, rebalances) in broker.groups.rebalance_counts() {
+        page.add(&metrics::GROUP_REBALANCES, &[("group", &group)], rebalances as f64);
+    }
     if let Ok(transactions) = broker.transactions.list() {
         for (state, n) in counted(transactions.iter().map(|(_, transaction)| transaction.status.name())) {
             page.add(&metrics::TRANSACTIONS, &[("state", state)], n);

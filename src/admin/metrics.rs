@@ -70,6 +70,7 @@ metrics! {
     DIR_FREE Gauge "logbus_log_dir_free_bytes" "Bytes free in a log directory's file system.";
     GROUPS Gauge "kafka_coordinator_group_groupmetadatamanager_numgroups" "Groups coordinated here.";
     GROUPS_BY_STATE Untyped "kafka_server_group_coordinator_metrics_group_count" "Groups coordinated here, by protocol and state.";
+    GROUP_REBALANCES Counter "logbus_group_rebalances_total" "Rebalances that a group has started since this broker became its coordinator.";
     TRANSACTIONS Gauge "logbus_transactions" "Transactional ids coordinated here, by state.";
     GROUP_LAG Gauge "logbus_group_lag_records" "Records that a group coordinated here has not read yet, by topic.";
     GROUP_LAG_SECONDS Gauge "logbus_group_lag_seconds" "How long the oldest record has been waiting that a group coordinated here has not read yet, by topic.";

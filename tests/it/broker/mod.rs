@@ -12,6 +12,7 @@ mod offsets;
 mod partitions;
 mod pressure;
 mod quotas;
+mod rebalances;
 mod settings;
 mod streams;
 mod told;
