@@ -1,13 +1,29 @@
 //! Regular expressions as `java.util.regex` reads them, which is how whoever runs Kafka writes them: with look-around,
 //! possessive quantifiers, references to groups and quoted parts. A plain one is as fast as one of the `regex` crate, which
 //! is what does the work then.
+//!
+//! A [`JavaRegex`] can take exponential time, so it is only for patterns that the user of a command typed. A pattern from the
+//! network must be run as a [`Re2Regex`].
 
+mod re2;
 mod syntax;
 
 use std::ops::Range;
 use std::str::FromStr;
 
 use fancy_regex::{BytesMode, RegexBuilder};
+
+pub use self::re2::Re2Regex;
+
+/// The size limit of a pattern that arrives from the network.
+pub const MAX_PATTERN_BYTES: usize = 8 * 1024;
+
+fn check_size(pattern: &str) -> Result<(), SyntaxError> {
+    if pattern.len() > MAX_PATTERN_BYTES {
+        return Err(SyntaxError { what: format!("The pattern is longer than {MAX_PATTERN_BYTES} bytes"), at: None });
+    }
+    Ok(())
+}
 
 /// A compiled pattern.
 #[derive(Clone, Debug)]
@@ -30,6 +46,15 @@ impl JavaRegex {
     /// A pattern that has to match the whole of a text (`Matcher.matches`).
     pub fn whole(pattern: &str) -> Result<JavaRegex, SyntaxError> {
         JavaRegex::compile(&format!(r"\A(?:{})\z", syntax::translate(pattern)?))
+    }
+
+    /// Checks the syntax of a pattern without compiling it, which is cheap enough for a pattern from the network.
+    ///
+    /// # Errors
+    /// If Java would reject the pattern, or it is longer than [`MAX_PATTERN_BYTES`].
+    pub fn check_syntax(pattern: &str) -> Result<(), SyntaxError> {
+        check_size(pattern)?;
+        syntax::translate(pattern).map(drop)
     }
 
     fn compile(translated: &str) -> Result<JavaRegex, SyntaxError> {
@@ -92,6 +117,14 @@ mod tests {
         assert!(JavaRegex::new("b").unwrap().is_match("abc"));
         assert!(!JavaRegex::whole("b|a").unwrap().is_match("abc"));
         assert_eq!(JavaRegex::new("b").unwrap().find_at(b"bab", 1), Some(2..3));
+    }
+
+    #[test]
+    fn a_syntax_check_does_not_compile_the_pattern_and_has_a_size_limit() {
+        assert_eq!(JavaRegex::check_syntax(r"((\pL{1000}){1000}){1000}(?<!-0)"), Ok(()));
+        assert!(JavaRegex::check_syntax(r"\p{Foo}").is_err());
+        assert!(JavaRegex::check_syntax(&"a".repeat(MAX_PATTERN_BYTES)).is_ok());
+        assert!(JavaRegex::check_syntax(&"a".repeat(MAX_PATTERN_BYTES + 1)).is_err());
     }
 
     #[test]

@@ -411,8 +411,9 @@ impl Reader<'_> {
             true => format!("[{not}[:{}:]]", name.to_ascii_lowercase()),
             false => format!("[{not}\\p{{{name}}}]"),
         };
-        match regex::Regex::new(&class) {
-            Ok(_) => Ok(class),
+        // Only the name is checked here. The size limit skips the expensive compilation of the class.
+        match regex::RegexBuilder::new(&class).size_limit(0).build() {
+            Ok(_) | Err(regex::Error::CompiledTooBig(_)) => Ok(class),
             Err(_) => self.error_behind(format!("Unknown character property name {{{name}}}")),
         }
     }

@@ -5,11 +5,13 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use tokio::sync::oneshot;
+
 use super::call::Call;
 use crate::runtime::access::Rights;
 use crate::runtime::broker::Broker;
 use crate::runtime::transactions::write_markers;
-use logbus_java_regex::JavaRegex;
+use logbus_java_regex::Re2Regex;
 use logbus_model::acl::{Operation, ResourceType};
 use logbus_model::{ErrorCode, OFFSETS_TOPIC, PartitionId, ProducerEpoch, ProducerId, TimestampMs, TopicName};
 use logbus_state::transactions::{
@@ -306,10 +308,6 @@ fn state_of(transactional_id: String, transaction: &Transaction) -> describe_tra
 pub async fn list(broker: Arc<Broker>, call: Call, request: ListTransactionsRequest) -> ListTransactionsResponse {
     let rights = broker.rights(&call.origin);
     let refuse = |code: ErrorCode| ListTransactionsResponse { error_code: code.code(), ..Default::default() };
-    let pattern = request.transactional_id_pattern.filter(|pattern| !pattern.is_empty());
-    let Ok(pattern) = pattern.map(|pattern| JavaRegex::whole(&pattern)).transpose() else {
-        return refuse(ErrorCode::InvalidRegularExpression);
-    };
     let all = match broker.transactions.list() {
         Ok(all) => all,
         Err(code) => return refuse(code),
@@ -323,7 +321,6 @@ pub async fn list(broker: Arc<Broker>, call: Call, request: ListTransactionsRequ
         (ids.is_empty() || ids.contains(&transaction.producer.id.get()))
             && (!has_filter || states.iter().any(|state| state == transaction.status.name()))
             && (request.duration_filter < 0 || now - transaction.started > request.duration_filter)
-            && pattern.as_ref().is_none_or(|pattern| pattern.is_match(id))
             && rights.allow(Operation::Describe, ResourceType::TransactionalId, id)
     };
     let wanted = all.into_iter().filter(|(id, transaction)| is_wanted(id, transaction));
@@ -332,9 +329,34 @@ pub async fn list(broker: Arc<Broker>, call: Call, request: ListTransactionsRequ
         producer_id: transaction.producer.id.get(),
         transaction_state: transaction.status.name().to_owned(),
     };
-    ListTransactionsResponse {
-        unknown_state_filters,
-        transaction_states: wanted.map(state).collect(),
-        ..Default::default()
+    let listed = wanted.map(state).collect();
+    let listed = match request.transactional_id_pattern.filter(|pattern| !pattern.is_empty()) {
+        Some(pattern) => filter_by_pattern(listed, pattern).await,
+        None => Ok(listed),
+    };
+    match listed {
+        Ok(transaction_states) => {
+            ListTransactionsResponse { unknown_state_filters, transaction_states, ..Default::default() }
+        }
+        Err(code) => refuse(code),
     }
+}
+
+/// Keeps the transactions whose id matches a client's RE2 pattern (KIP-1152).
+///
+/// Matching takes linear time, but a large pattern and many ids still add up. It therefore runs off the network threads, and
+/// stops when the request is dropped.
+async fn filter_by_pattern(
+    mut listed: Vec<list_transactions::TransactionState>,
+    pattern: String,
+) -> Result<Vec<list_transactions::TransactionState>, ErrorCode> {
+    let (send, receive) = oneshot::channel();
+    tokio::task::spawn_blocking(move || {
+        let matching = Re2Regex::whole(&pattern).map(|regex| {
+            listed.retain(|state| !send.is_closed() && regex.is_match(&state.transactional_id));
+            listed
+        });
+        let _ = send.send(matching);
+    });
+    receive.await.map_err(|_| ErrorCode::UnknownServerError)?.map_err(|_| ErrorCode::InvalidRegularExpression)
 }

@@ -9,8 +9,11 @@ use logbus::wire::messages::describe_configs::{DescribeConfigsRequest, DescribeC
 use logbus::wire::messages::describe_topic_partitions::{
     DescribeTopicPartitionsRequest, DescribeTopicPartitionsRequestCursor, TopicRequest,
 };
+use logbus::wire::messages::find_coordinator::FindCoordinatorRequest;
+use logbus::wire::messages::init_producer_id::InitProducerIdRequest;
+use logbus::wire::messages::list_transactions::ListTransactionsRequest;
 
-use crate::support::harness::Broker;
+use crate::support::harness::{Broker, wait_until};
 use crate::support::talk::Talk;
 
 const TOPIC: i8 = 2;
@@ -94,4 +97,28 @@ fn legacy_alter_configs_replaces_everything_that_was_set_on_a_topic() {
     assert_eq!(replace(&talk, "orders", &[], false), ErrorCode::None);
     assert_eq!(set_on(&talk, "orders"), pairs(&[]));
     assert_eq!(set_on(&talk, "other"), pairs(&[("retention.ms", "7")]), "no other topic is touched");
+}
+
+#[test]
+fn list_transactions_takes_re2_patterns_and_rejects_look_around_and_oversized_ones() {
+    const ID: &str = "connect-cluster-orders-jdbc-source-connector-eu-west-1-task-0";
+    let broker = Broker::with(&["transaction.state.log.num.partitions=1"]);
+    let talk = Talk::with(&broker.bootstrap());
+    let find = FindCoordinatorRequest { key_type: 1, coordinator_keys: vec![ID.into()], ..Default::default() };
+    let init = InitProducerIdRequest {
+        transactional_id: Some(ID.into()),
+        transaction_timeout_ms: 60_000,
+        ..Default::default()
+    };
+    assert!(wait_until(|| talk.ask(&find).coordinators[0].error_code == 0 && talk.ask_in(&init, 4).error_code == 0));
+    let list = |pattern: &str| {
+        let request = ListTransactionsRequest { transactional_id_pattern: Some(pattern.into()), ..Default::default() };
+        let response = talk.ask(&request);
+        (ErrorCode::from_code(response.error_code), response.transaction_states.len())
+    };
+    assert_eq!(list(r"\Qconnect-\E.*-\d"), (ErrorCode::None, 1));
+    assert_eq!(list("([a-z0-9]+-?)+!"), (ErrorCode::None, 0));
+    for pattern in [&"a".repeat(9000), "((a{1000}){1000}){1000}", r"(a)\1", "([a-z0-9]+-?)+(?<!-0)"] {
+        assert_eq!(list(pattern), (ErrorCode::InvalidRegularExpression, 0), "{pattern:.40}");
+    }
 }
