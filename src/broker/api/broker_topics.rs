@@ -2,10 +2,11 @@
 
 use std::sync::Arc;
 
-use tracing::{info, warn};
+use tracing::info;
 
 use super::call::Call;
 use super::group_context::{Endpoint, InternalTopics, RequestContext, TopicLookup};
+use super::log_limit::limited;
 use crate::runtime::broker::Broker;
 use crate::runtime::internal_topics;
 use crate::runtime::origin::Origin;
@@ -68,14 +69,14 @@ impl InternalTopics for CoordinatorTopics<'_> {
                     ErrorCode::None => info!(topic, "internal topic created"),
                     ErrorCode::TopicAlreadyExists => {}
                     code => {
-                        warn!(topic, %code, message = made.error_message, "cannot create the internal topic")
+                        limited!(warn, topic, %code, message = made.error_message, "cannot create the internal topic")
                     }
                 },
                 Ok(None) => {}
                 // No controller: told of elsewhere, and the client asks again.
                 Err(refusal) if refusal.code == ErrorCode::RequestTimedOut => {}
                 Err(refusal) => {
-                    warn!(topic, reason = %refusal.text(), "cannot create the internal topic")
+                    limited!(warn, topic, reason = %refusal.text(), "cannot create the internal topic")
                 }
             }
         });

@@ -23,6 +23,7 @@ pub mod gate;
 pub mod group_context;
 pub mod groups;
 pub mod log_dirs;
+pub(crate) mod log_limit;
 pub mod login;
 pub mod metadata;
 mod metadata_log;

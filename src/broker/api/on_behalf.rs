@@ -12,6 +12,7 @@ use bytes::Bytes;
 
 use super::call::{Answer, Call, Dispatched, Service, close, later};
 use super::gate::{Session, Worked};
+use super::log_limit::limited;
 use super::response::{Chunk, Response};
 use crate::runtime::broker::Broker;
 use crate::runtime::controller_link::sender;
@@ -34,7 +35,7 @@ pub(super) fn serve(service: &mut Service, call: Call, input: Reader) -> Dispatc
 
 async fn answer(broker: Arc<Broker>, call: Call, envelope: EnvelopeRequest) -> EnvelopeResponse {
     let refused = |why: &dyn std::fmt::Display| {
-        tracing::warn!("an envelope of another broker was refused: {why}");
+        limited!(warn, "an envelope of another broker was refused: {why}");
         EnvelopeResponse { response_data: None, error_code: ErrorCode::InvalidRequest.code() }
     };
     let (principal, client) = match sender(&envelope) {

@@ -4,6 +4,7 @@
 use std::sync::Arc;
 
 use super::call::{Call, Dispatched, Service, answer_later, decoded};
+use super::log_limit::limited;
 use crate::runtime::broker::Broker;
 use crate::runtime::controller::{Controller, Lifeline};
 use crate::runtime::controller_link::record_of;
@@ -34,7 +35,7 @@ pub async fn register(broker: Arc<Broker>, _: Call, request: BrokerRegistrationR
         Err(refusal) => {
             if refusal.code != ErrorCode::NotController {
                 // The answer has no room for the reason.
-                tracing::warn!(broker = id, "registration refused: {}", refusal.text());
+                limited!(warn, broker = id, "registration refused: {}", refusal.text());
             }
             BrokerRegistrationResponse { error_code: refusal.code.code(), ..BrokerRegistrationResponse::default() }
         }

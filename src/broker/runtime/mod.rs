@@ -31,7 +31,7 @@ pub mod pending_maintenance;
 pub mod producer_ids;
 pub mod quorum;
 pub mod quotas;
-mod ration;
+pub(crate) mod ration;
 pub mod replicas;
 pub mod replication;
 pub mod request_times;
