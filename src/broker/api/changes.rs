@@ -13,6 +13,7 @@ use std::sync::Arc;
 use serde_json::{Map, Value, json};
 
 use super::call::Call;
+use super::table::find;
 use crate::runtime::audit::{Audit, Change, Kind, is_denial};
 use crate::runtime::broker::Broker;
 use crate::runtime::config_rules::scope_of;
@@ -23,41 +24,19 @@ use logbus_model::acl::Operation;
 use logbus_state::controller::ConfigOp;
 use logbus_state::metadata::ConfigKind;
 use logbus_wire::api::ApiKey;
-use logbus_wire::messages::add_raft_voter::AddRaftVoterRequest;
-use logbus_wire::messages::alter_client_quotas::AlterClientQuotasRequest;
-use logbus_wire::messages::alter_partition_reassignments::AlterPartitionReassignmentsRequest;
-use logbus_wire::messages::alter_replica_log_dirs::AlterReplicaLogDirsRequest;
-use logbus_wire::messages::alter_user_scram_credentials::AlterUserScramCredentialsRequest;
-use logbus_wire::messages::create_acls::CreateAclsRequest;
-use logbus_wire::messages::create_delegation_token::CreateDelegationTokenRequest;
-use logbus_wire::messages::create_partitions::CreatePartitionsRequest;
-use logbus_wire::messages::create_topics::CreateTopicsRequest;
-use logbus_wire::messages::delete_acls::DeleteAclsRequest;
-use logbus_wire::messages::delete_groups::DeleteGroupsRequest;
-use logbus_wire::messages::delete_records::DeleteRecordsRequest;
-use logbus_wire::messages::delete_topics::DeleteTopicsRequest;
-use logbus_wire::messages::elect_leaders::ElectLeadersRequest;
-use logbus_wire::messages::expire_delegation_token::ExpireDelegationTokenRequest;
-use logbus_wire::messages::offset_delete::OffsetDeleteRequest;
-use logbus_wire::messages::remove_raft_voter::RemoveRaftVoterRequest;
-use logbus_wire::messages::renew_delegation_token::RenewDelegationTokenRequest;
-use logbus_wire::messages::unregister_broker::UnregisterBrokerRequest;
-use logbus_wire::messages::unregister_controller::UnregisterControllerRequest;
-use logbus_wire::messages::update_features::UpdateFeaturesRequest;
-use logbus_wire::messages::{alter_configs, incremental_alter_configs};
 use logbus_wire::schema::Request;
 
 /// What stands in the place of a secret (`Password.HIDDEN`).
 const HIDDEN: &str = "[hidden]";
 
 /// A request that changes something.
-trait Changes: Request + Clone + Send {
+pub(super) trait Changes: Request + Clone + Send {
     /// What it changed, by the answer to it; nothing where it was a trial.
     fn changes(&self, answer: &Self::Response) -> Vec<Change>;
 }
 
 /// Finds out from an answer what a request changed.
-type Tell = Box<dyn FnOnce(&dyn Any) -> Vec<Change> + Send>;
+pub(super) type Tell = Box<dyn FnOnce(&dyn Any) -> Vec<Change> + Send>;
 
 /// A request that is under way, and that the trail is to tell of.
 pub(super) struct Watch {
@@ -75,8 +54,9 @@ pub(super) fn watch(broker: &Broker, call: &Call, request: &dyn Any) -> Option<W
     if !broker.audit.wants(Kind::Changes) {
         return None;
     }
-    let tell = row(call.key)?(request)?;
-    let is_judged = broker.controller.local().is_some();
+    let api = find(call.origin.face, call.key.code())?;
+    let tell = api.audit?(request)?;
+    let is_judged = api.decide.is_none() || broker.controller.local().is_some();
     Some(Watch { audit: Arc::clone(&broker.audit), origin: Arc::clone(&call.origin), key: call.key, is_judged, tell })
 }
 
@@ -89,43 +69,17 @@ impl Watch {
     }
 }
 
-/// What reads the requests of an API; nothing where they change nothing.
-fn row(key: ApiKey) -> Option<fn(&dyn Any) -> Option<Tell>> {
-    fn of<R: Changes>(request: &dyn Any) -> Option<Tell> {
-        let request = request.downcast_ref::<R>()?.clone();
-        let tell = move |answer: &dyn Any| {
-            let answer = answer.downcast_ref::<R::Response>();
-            answer.map(|answer| request.changes(answer)).unwrap_or_default()
-        };
-        Some(Box::new(tell))
-    }
-    let of: fn(&dyn Any) -> Option<Tell> = match key {
-        ApiKey::CreateTopics => of::<CreateTopicsRequest>,
-        ApiKey::DeleteTopics => of::<DeleteTopicsRequest>,
-        ApiKey::CreatePartitions => of::<CreatePartitionsRequest>,
-        ApiKey::DeleteRecords => of::<DeleteRecordsRequest>,
-        ApiKey::AlterConfigs => of::<alter_configs::AlterConfigsRequest>,
-        ApiKey::IncrementalAlterConfigs => of::<incremental_alter_configs::IncrementalAlterConfigsRequest>,
-        ApiKey::AlterPartitionReassignments => of::<AlterPartitionReassignmentsRequest>,
-        ApiKey::AlterReplicaLogDirs => of::<AlterReplicaLogDirsRequest>,
-        ApiKey::ElectLeaders => of::<ElectLeadersRequest>,
-        ApiKey::DeleteGroups => of::<DeleteGroupsRequest>,
-        ApiKey::OffsetDelete => of::<OffsetDeleteRequest>,
-        ApiKey::CreateAcls => of::<CreateAclsRequest>,
-        ApiKey::DeleteAcls => of::<DeleteAclsRequest>,
-        ApiKey::AlterUserScramCredentials => of::<AlterUserScramCredentialsRequest>,
-        ApiKey::CreateDelegationToken => of::<CreateDelegationTokenRequest>,
-        ApiKey::RenewDelegationToken => of::<RenewDelegationTokenRequest>,
-        ApiKey::ExpireDelegationToken => of::<ExpireDelegationTokenRequest>,
-        ApiKey::AlterClientQuotas => of::<AlterClientQuotasRequest>,
-        ApiKey::UpdateFeatures => of::<UpdateFeaturesRequest>,
-        ApiKey::UnregisterBroker => of::<UnregisterBrokerRequest>,
-        ApiKey::UnregisterController => of::<UnregisterControllerRequest>,
-        ApiKey::AddRaftVoter => of::<AddRaftVoterRequest>,
-        ApiKey::RemoveRaftVoter => of::<RemoveRaftVoterRequest>,
-        _ => return None,
+/// Keeps a copy of a request for the audit log. Returns `None` for a request of another type.
+pub(super) type Capture = fn(&dyn Any) -> Option<Tell>;
+
+/// The [`Capture`] of an API whose changes are made by requests of type `R`.
+pub(super) fn capture<R: Changes>(request: &dyn Any) -> Option<Tell> {
+    let request = request.downcast_ref::<R>()?.clone();
+    let tell = move |answer: &dyn Any| {
+        let answer = answer.downcast_ref::<R::Response>();
+        answer.map(|answer| request.changes(answer)).unwrap_or_default()
     };
-    Some(of)
+    Some(Box::new(tell))
 }
 
 /// A change of something that has a name.

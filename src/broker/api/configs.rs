@@ -63,7 +63,7 @@ fn may_describe(rights: &Rights, resource: &DescribeConfigsResource) -> Result<(
     let may = match ConfigKind::from_code(resource.resource_type) {
         Some(kind) => may_describe_configs(rights, kind, &resource.resource_name),
         None if resource.resource_type == BROKER_LOGGER => may_describe_configs(rights, ConfigKind::Broker, ""),
-        None => Ok(()),
+        None => return Err(invalid("Unsupported resource type: UNKNOWN")),
     };
     may.map_err(Refusal::from)
 }

@@ -8,19 +8,21 @@ use std::pin::Pin;
 use std::sync::Arc;
 
 use super::call::{Answer, Call, Dispatched};
-use super::refusals;
+use super::log_limit::limited;
+use super::refusals::Refuse;
 use super::response::Chunk;
-use super::screening::Screened;
+use super::screening::{Screened, Screening, screen};
 use super::table::Api;
 use crate::runtime::access::Rights;
 use crate::runtime::broker::Broker;
 use crate::runtime::controller::Controller;
-use crate::runtime::controller_link::Enveloped;
+use crate::runtime::controller_link::{Enveloped, Forwarded};
 use crate::runtime::origin::Origin;
-use logbus_model::ErrorCode;
+use logbus_model::{ErrorCode, Principal};
 use logbus_state::metadata::MetadataImage;
 use logbus_wire::api::ApiKey;
 use logbus_wire::messages::envelope::{EnvelopeRequest, EnvelopeResponse};
+use logbus_wire::schema::Request;
 
 type Deciding = Pin<Box<dyn Future<Output = EnvelopeResponse> + Send>>;
 
@@ -49,12 +51,12 @@ pub async fn serve(
     let enveloped = match Enveloped::open(&request) {
         Ok(enveloped) => enveloped,
         Err(e) => {
-            tracing::warn!("an envelope was refused: {e}");
+            limited!(warn, "an envelope was refused: {e}");
             return refused(ErrorCode::InvalidRequest);
         }
     };
     let Some((api, decide)) = forwarded(enveloped.key).and_then(|api| Some((api, api.decide?))) else {
-        tracing::warn!(key = %enveloped.key, "an envelope holds a request that is not forwarded");
+        limited!(warn, key = %enveloped.key, "an envelope holds a request that is not forwarded");
         return refused(ErrorCode::InvalidRequest);
     };
     let image = broker.metadata.image();
@@ -64,8 +66,8 @@ pub async fn serve(
         let origin =
             Arc::new(Origin { principal, peer, client_id, is_own: false, api: asked, ..(*call.origin).clone() });
         let rights = broker.access.rights(&image, &origin);
-        if !api.lets_in(&rights) {
-            return refused_inside(enveloped, origin);
+        if let Some(refuse) = api.cluster_denial(&rights) {
+            return refused_inside(enveloped, origin, refuse);
         }
         rights
     } else {
@@ -75,12 +77,11 @@ pub async fn serve(
 }
 
 /// Refuses a request, in words that its client gets as they are.
-fn refused_inside(enveloped: Enveloped, origin: Arc<Origin>) -> EnvelopeResponse {
+fn refused_inside(enveloped: Enveloped, origin: Arc<Origin>, refuse: Refuse) -> EnvelopeResponse {
     let Enveloped { key, version, correlation_id, .. } = enveloped;
     let call = Call { key, version, correlation_id, origin };
-    let answer = refusals::for_lack_of_rights(key).map(|refuse| refuse(&call, enveloped.body));
-    match answer {
-        Some(Dispatched::Now(Answer::Send(response))) => match response.chunks.first() {
+    match refuse(&call, enveloped.body) {
+        Dispatched::Now(Answer::Send(response)) => match response.chunks.first() {
             // Behind the length.
             Some(Chunk::Bytes(bytes)) => EnvelopeResponse { response_data: Some(bytes.slice(4..)), error_code: 0 },
             _ => refused(ErrorCode::ClusterAuthorizationFailed),
@@ -89,25 +90,44 @@ fn refused_inside(enveloped: Enveloped, origin: Arc<Origin>) -> EnvelopeResponse
     }
 }
 
-/// Decides a request that came in an envelope, less what its client may not have done.
-pub fn decide<R: Screened>(controller: Controller, mut enveloped: Enveloped, asker: Asker) -> Deciding {
+/// Decides a request that needs one operation on the cluster, which [`serve`] has authorized.
+pub fn decide_whole<R: Forwarded<Response: Send> + Send>(
+    controller: Controller,
+    enveloped: Enveloped,
+    asker: Asker,
+) -> Deciding {
+    decide::<R>(controller, enveloped, asker, |_, _, _, _| Screening::Allowed)
+}
+
+/// Decides the authorized entries of a request.
+pub fn decide_screened<R: Screened<Response: Send>>(
+    controller: Controller,
+    enveloped: Enveloped,
+    asker: Asker,
+) -> Deciding {
+    decide::<R>(controller, enveloped, asker, screen::<R>)
+}
+
+type Screen<R> = fn(&mut R, &Principal, &Rights, &MetadataImage) -> Screening<<R as Request>::Response>;
+
+fn decide<R: Forwarded<Response: Send> + Send>(
+    controller: Controller,
+    mut enveloped: Enveloped,
+    asker: Asker,
+    screen: Screen<R>,
+) -> Deciding {
     Box::pin(async move {
         let mut request = match R::read(&mut enveloped.body, enveloped.version) {
             Ok(request) => request,
             Err(e) => {
-                tracing::warn!(key = %enveloped.key, "an envelope holds a malformed request: {e}");
+                limited!(warn, key = %enveloped.key, "an envelope holds a malformed request: {e}");
                 return refused(ErrorCode::InvalidRequest);
             }
         };
-        let Asker { rights, image } = asker;
-        let complete = if rights.are_bounded() { request.screen(&rights, &image) } else { None };
-        match request.decide_for(controller, &enveloped.requester()).await {
-            Ok(mut done) => {
-                if let Some(complete) = complete {
-                    complete(&mut done.answer);
-                }
-                enveloped.answer(&done.answer)
-            }
+        let screening = screen(&mut request, &enveloped.principal, &asker.rights, &asker.image);
+        let requester = enveloped.requester();
+        match screening.run(|| request.decide_for(controller, &requester)).await {
+            Ok(done) => enveloped.answer(&done.answer),
             Err(refusal) => refused(refusal.code),
         }
     })

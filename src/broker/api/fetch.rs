@@ -2,6 +2,7 @@
 
 mod answer;
 mod changes;
+mod targets;
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -12,15 +13,13 @@ use tokio::time::{Instant, timeout_at};
 use super::call::{Answer, Call, Dispatched, Service, decoded};
 use super::fetch_replicas::{FollowerOf, leader_only, preferred_replica, wait_as_follower};
 use super::response::Response;
-use crate::runtime::access::Rights;
 use crate::runtime::broker::Broker;
 use crate::runtime::partition::{FetchWait, Partition, ReadAnswer, ReadRequest};
 use crate::runtime::session_changes::SessionChanges;
 use crate::runtime::waiters::WaitingFetch;
 use logbus_log::FileSlice;
-use logbus_model::acl::{Operation, ResourceType};
 use logbus_model::{BrokerId, ErrorCode, LeaderEpoch, Offset, TimestampMs, Uuid};
-use logbus_state::fetch_session::{FetchKey, FetchMode, FetchWant, Looked, Planned, SessionRequest};
+use logbus_state::fetch_session::{FetchKey, FetchMode, FetchWant, Looked, SessionRequest};
 use logbus_state::partition::Isolation;
 use logbus_state::replication::Throttle;
 use logbus_wire::codec::Reader;
@@ -43,6 +42,8 @@ struct Target {
     preferred: Option<BrokerId>,
     /// Whether a follower's fetch of it is bounded (KIP-73).
     throttled: bool,
+    /// Whether authorization failed. The response must then reveal nothing about the partition, not even its leader.
+    denied: bool,
 }
 
 /// One partition of the answer.
@@ -138,13 +139,7 @@ fn handle(broker: &Arc<Broker>, call: &Call, request: FetchRequest) -> Dispatche
         min_bytes,
         max_bytes,
     };
-    let rights = broker.rights(&call.origin);
-    fetch.targets = if rights.are_bounded() {
-        let mut bars = Bars::new(broker, rights, follower.is_some());
-        plan.into_iter().map(|planned| fetch.target_behind(bars.before(&planned.key), planned)).collect()
-    } else {
-        plan.into_iter().map(|planned| fetch.target(planned)).collect()
-    };
+    fetch.targets = fetch.authorized_targets(plan);
     if follower.is_none() && broker.settings.rack_aware && !fetch.leader_only && !request.rack_id.is_empty() {
         fetch.choose_replicas(&request.rack_id);
     }
@@ -156,45 +151,6 @@ fn handle(broker: &Arc<Broker>, call: &Call, request: FetchRequest) -> Dispatche
     match fetch.session_changes.clone() {
         Some(session_changes) => Dispatched::Later(Box::pin(fetch.wait_for_changes(session_changes, reads, deadline))),
         None => Dispatched::Later(Box::pin(fetch.wait(reads, deadline))),
-    }
-}
-
-/// What whoever asks may not read.
-struct Bars<'a> {
-    broker: &'a Broker,
-    rights: Rights,
-    /// What holds for all that a follower fetches: it needs one right, that on the cluster.
-    of_follower: Option<Option<ErrorCode>>,
-    /// The topic that was asked about last: its partitions come together.
-    last: Option<(FetchKey, Option<ErrorCode>)>,
-}
-
-impl<'a> Bars<'a> {
-    fn new(broker: &'a Broker, rights: Rights, is_follower: bool) -> Bars<'a> {
-        let may_follow = is_follower && rights.grant_cluster(Operation::ClusterAction);
-        let of_follower = is_follower.then_some((!may_follow).then_some(ErrorCode::TopicAuthorizationFailed));
-        Bars { broker, rights, of_follower, last: None }
-    }
-
-    /// What stands before a partition, if anything does.
-    fn before(&mut self, key: &FetchKey) -> Option<ErrorCode> {
-        if let Some(bar) = self.of_follower {
-            return bar;
-        }
-        if let Some((last, bar)) = &self.last
-            && (last.topic_id, &last.topic) == (key.topic_id, &key.topic)
-        {
-            return *bar;
-        }
-        let check = |name: &str| self.rights.check(Operation::Read, ResourceType::Topic, name).err();
-        let bar = if key.topic_id.is_zero() {
-            check(&key.topic)
-        } else {
-            // That nothing has an id is said as it is.
-            self.broker.metadata.peek().topic_by_id(key.topic_id).and_then(|topic| check(topic.name.as_str()))
-        };
-        self.last = Some((key.clone(), bar));
-        bar
     }
 }
 
@@ -248,36 +204,6 @@ impl Read {
 }
 
 impl Fetch {
-    /// The same, unless something stands before the partition.
-    fn target_behind(&self, bar: Option<ErrorCode>, planned: Planned) -> Target {
-        let Some(code) = bar else { return self.target(planned) };
-        let Planned { key, want, slot, .. } = planned;
-        Target { key, want, slot, partition: Err(code), told: Offset::NONE, preferred: None, throttled: false }
-    }
-
-    /// Finds the partition, what a follower knows of its high watermark, and whether it is bounded.
-    fn target(&self, planned: Planned) -> Target {
-        let Planned { key, want, slot, told, is_fresh } = planned;
-        let partition = if self.call.version >= FETCH_BY_ID {
-            self.broker.replicas.by_id(key.topic_id, key.partition)
-        } else {
-            self.broker.replicas.by_name(&key.topic, key.partition)
-        };
-        if let (true, Some(session_changes), Ok(partition)) = (is_fresh, &self.session_changes, &partition) {
-            // Before it is read: what comes behind the read is told.
-            partition.watch(session_changes, slot);
-        }
-        let is_throttled =
-            |follower: FollowerOf| partition.as_ref().is_ok_and(|p| p.is_leader_throttled(follower.id()));
-        let throttled = self.follower.is_some_and(is_throttled);
-        let told = match (self.follower, self.mode) {
-            // One without a session is told only with records.
-            (Some(_), FetchMode::Sessionless) => Offset(i64::MAX),
-            _ => told.map_or(Offset::NONE, Offset),
-        };
-        Target { key, want, slot, partition, told, preferred: None, throttled }
-    }
-
     /// Chooses replicas in the client's rack.
     fn choose_replicas(&mut self, rack: &str) {
         let image = self.broker.metadata.peek();
@@ -381,7 +307,7 @@ impl Fetch {
                 // Another replica will lead, and has what is damaged here.
                 ErrorCode::NotLeaderOrFollower
             }
-            ErrorCode::UnknownTopicOrPartition | ErrorCode::UnknownTopicId => {
+            ErrorCode::UnknownTopicOrPartition | ErrorCode::UnknownTopicId if !target.denied => {
                 self.broker.leader_elsewhere(&key.topic, key.topic_id, index).unwrap_or(code)
             }
             code => code,

@@ -10,10 +10,12 @@ use bytes::Bytes;
 use tokio::time::Instant;
 
 pub use self::throttling::Worked;
+pub(super) use self::throttling::rewrite;
 use super::call::{Call, Dispatched, Service, close, now};
 use super::login::{self, Login};
-use super::table::Api;
-use super::{api_versions, peers, refusals, table};
+use super::refusals::Refuse;
+use super::table::{Api, Authorization};
+use super::{api_versions, peers, table};
 use crate::runtime::broker::Broker;
 use crate::runtime::origin::{Face, Origin};
 use crate::runtime::quorum::PEER_API_KEY;
@@ -129,21 +131,21 @@ impl Session {
             }
             return close(format!("version {} of {} is not served", call.version, api.key));
         }
-        if !self.lets_in(api) {
-            return match refusals::for_lack_of_rights(api.key) {
-                Some(refuse) => refuse(&call, input),
-                None => close(format!("{} may not send {}", self.origin.principal, api.key)),
-            };
+        if let Some(refuse) = self.denial(api) {
+            return refuse(&call, input);
         }
         (api.serve)(&mut self.service, call, input)
     }
 
-    /// Whether whoever asks is served at all. What a broker without a controller passes on is the controller's to refuse.
-    fn lets_in(&self, api: &Api) -> bool {
+    /// Returns the function that refuses the request if the client may not use the API at all.
+    fn denial(&self, api: &Api) -> Option<Refuse> {
         let broker = &self.service.broker;
-        !broker.access.is_on()
-            || api.gate_right().is_none()
-            || (api.decide.is_some() && broker.controller.local().is_none())
-            || api.lets_in(&broker.rights(&self.origin))
+        match api.authorization {
+            Authorization::Open | Authorization::InHandler => None,
+            Authorization::Token(refuse) => self.login.as_ref()?.is_by_token().then_some(refuse),
+            // A broker without a controller forwards the request, and the controller authorizes it.
+            Authorization::Cluster(..) if api.decide.is_some() && broker.controller.local().is_none() => None,
+            Authorization::Cluster(..) => api.cluster_denial(&broker.rights(&self.origin)),
+        }
     }
 }

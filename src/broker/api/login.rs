@@ -26,7 +26,6 @@ use tokio::time::Instant;
 use self::exchange::{Exchange, Proof, Refusal, Step};
 use super::call::{Answer, Call, Dispatched, Service, close, now};
 use super::response::{Chunk, Response};
-use super::tokens;
 use crate::runtime::audit;
 use crate::runtime::broker::Broker;
 use crate::runtime::logins::{Outcome, Refused, Rules};
@@ -122,6 +121,11 @@ impl Login {
         (!matches!(self.stage, Stage::In)).then_some(self.rules.most_bytes)
     }
 
+    /// Returns whether the client authenticated with a delegation token.
+    pub(super) fn is_by_token(&self) -> bool {
+        self.session.as_ref().is_some_and(|session| session.is_token)
+    }
+
     /// Takes a frame that belongs to the login; `None` leaves it to the table.
     pub fn take(&mut self, service: &Service, origin: &mut Arc<Origin>, frame: &Bytes) -> Option<Dispatched> {
         if matches!(self.stage, Stage::In) {
@@ -172,8 +176,7 @@ impl Login {
                 return Some(Dispatched::Now(last(None)));
             }
         }
-        // Who came by a token shall not make himself another one.
-        if session.is_token { tokens::refused(origin, frame) } else { None }
+        None
     }
 
     /// A request before somebody is in.

@@ -161,7 +161,7 @@ async fn fetch_group(
     let OffsetFetchRequestGroup { group_id, topics: asked, .. } = request;
     let mut response = OffsetFetchResponseGroup { group_id, ..OffsetFetchResponseGroup::default() };
     let barred = cx.rights.check(Operation::Describe, ResourceType::Group, &response.group_id).err();
-    if let Some(code) = barred.filter(|_| version >= TOP_LEVEL_ERROR) {
+    if let Some(code) = barred.filter(|_| version >= TOP_LEVEL_ERROR || asked.is_none()) {
         response.error_code = code.code();
         return response;
     }

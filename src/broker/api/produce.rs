@@ -24,6 +24,9 @@ use logbus_wire::messages::produce::{
 /// A client that writes to internal topics must say that it is an administrator (`Topic.isInternal`).
 const ADMIN_CLIENT_ID: &str = "__admin_client";
 
+/// The first version that names topics by id.
+const PRODUCE_BY_ID: i16 = 13;
+
 /// Where a batch's magic stands, and where its attributes end.
 const MAGIC_AT: usize = 16;
 const ATTRIBUTES_END: usize = 22;
@@ -114,11 +117,12 @@ fn bar(broker: &Broker, call: &Call, request: &mut ProduceView, is_transactional
     if rights.are_bounded() {
         let image = broker.metadata.peek();
         for topic in &mut request.topics {
-            // That nothing has an id is said as it is.
-            let known = image.topic_by_id(topic.id).map(|known| known.name.as_str());
-            let name = if topic.id.is_zero() { Some(topic.name()) } else { known };
-            let is_barred = name.is_some_and(|name| !rights.grant(Operation::Write, ResourceType::Topic, name));
-            topic.is_barred = is_barred;
+            let authorized = if call.version >= PRODUCE_BY_ID {
+                rights.check_topic_id(Operation::Write, &image, topic.id)
+            } else {
+                rights.check(Operation::Write, ResourceType::Topic, topic.name())
+            };
+            topic.denied = authorized.err();
         }
     }
     Ok(())
@@ -142,13 +146,13 @@ fn append_all(
         for part in parts.by_ref().take(results.topics[t].partitions) {
             let index = part.index;
             let size = part.records.len() as u64;
-            let outcome = match &judged {
-                Ok(_) if results.topics[t].is_barred => Err(refusal_of(ErrorCode::TopicAuthorizationFailed)),
-                Ok((acks, terms)) => {
+            let outcome = match (&judged, results.topics[t].denied) {
+                (Ok(_), Some(code)) => Err(refusal_of(code)),
+                (Ok((acks, terms)), None) => {
                     let terms = terms.get(results.partitions.len()).cloned().unwrap_or_else(|| Ok(Default::default()));
                     terms.and_then(|terms| append(broker, call, &results.topics[t], part, (*acks, terms), now))
                 }
-                Err(refusal) => Err(refusal.clone()),
+                (Err(refusal), _) => Err(refusal.clone()),
             };
             let place = Place { topic: t, at: results.partitions.len() };
             let answer = match outcome {
@@ -299,7 +303,9 @@ impl Results {
         mut refusal: ProduceRefusal,
     ) -> PartitionProduceResponse {
         let topic = &self.topics[topic];
-        if matches!(refusal.code, ErrorCode::UnknownTopicOrPartition | ErrorCode::UnknownTopicId) {
+        if topic.denied.is_none()
+            && matches!(refusal.code, ErrorCode::UnknownTopicOrPartition | ErrorCode::UnknownTopicId)
+        {
             refusal.code = broker.leader_elsewhere(topic.name(), topic.id, index).unwrap_or(refusal.code);
         }
         let mut answer = refused(index, refusal);
@@ -324,7 +330,7 @@ fn append(
     (acks, terms): (Acks, TransactionTerms),
     now: TimestampMs,
 ) -> Result<(Arc<Partition>, Produced), ProduceRefusal> {
-    let found = if call.version >= 13 {
+    let found = if call.version >= PRODUCE_BY_ID {
         broker.replicas.by_id(topic.id, data.index)
     } else {
         broker.replicas.by_name(topic.name(), data.index)

@@ -5,7 +5,7 @@ use bytes::Bytes;
 use smallvec::SmallVec;
 
 use super::response::Response;
-use logbus_model::Uuid;
+use logbus_model::{ErrorCode, Uuid};
 use logbus_wire::api::ApiKey;
 use logbus_wire::codec::{DecodeError, Put as _, Reader};
 use logbus_wire::messages::produce::{NodeEndpoint, PartitionProduceResponse, ProduceRequest, ProduceResponse};
@@ -36,8 +36,8 @@ pub struct TopicView {
     pub id: Uuid,
     /// How many of the partitions are its own.
     pub partitions: usize,
-    /// Whether whoever asks may not write to it.
-    pub is_barred: bool,
+    /// The error of all its partitions, if the write was not authorized.
+    pub denied: Option<ErrorCode>,
 }
 
 impl TopicView {

@@ -41,7 +41,7 @@ pub(super) fn look(
             let mut own = TransactionTerms { ends_epochs: joins, ticket: None };
             // One that cannot be read is refused where it is judged, and so is one that may not be written.
             let header = BatchHeader::parse(&part.records).ok().filter(BatchHeader::is_transactional);
-            let header = header.filter(|_| !topic.is_barred);
+            let header = header.filter(|_| topic.denied.is_none());
             let Some(header) = header else {
                 terms.push(Ok(own));
                 continue;

@@ -5,11 +5,9 @@ use std::collections::BTreeSet;
 use super::call::{Call, Dispatched, decoded, now};
 use logbus_model::ErrorCode;
 use logbus_state::controller::{Refusal, no_elections};
-use logbus_wire::api::ApiKey;
 use logbus_wire::codec::Reader;
 use logbus_wire::messages::add_raft_voter::{AddRaftVoterRequest, AddRaftVoterResponse};
 use logbus_wire::messages::allocate_producer_ids::{AllocateProducerIdsRequest, AllocateProducerIdsResponse};
-use logbus_wire::messages::alter_client_quotas::AlterClientQuotasRequest;
 use logbus_wire::messages::alter_partition::{AlterPartitionRequest, AlterPartitionResponse};
 use logbus_wire::messages::alter_partition_reassignments::{
     AlterPartitionReassignmentsRequest, AlterPartitionReassignmentsResponse, ReassignablePartitionResponse,
@@ -29,7 +27,6 @@ use logbus_wire::messages::controller_registration::{ControllerRegistrationReque
 use logbus_wire::messages::create_acls::{AclCreationResult, CreateAclsRequest, CreateAclsResponse};
 use logbus_wire::messages::delete_acls::{DeleteAclsFilterResult, DeleteAclsRequest, DeleteAclsResponse};
 use logbus_wire::messages::describe_acls::{DescribeAclsRequest, DescribeAclsResponse};
-use logbus_wire::messages::describe_client_quotas::DescribeClientQuotasRequest;
 use logbus_wire::messages::describe_cluster::{DescribeClusterRequest, DescribeClusterResponse};
 use logbus_wire::messages::describe_log_dirs::{DescribeLogDirsRequest, DescribeLogDirsResponse};
 use logbus_wire::messages::describe_quorum::{DescribeQuorumRequest, DescribeQuorumResponse};
@@ -231,44 +228,8 @@ impl Refusable for FetchRequest {
 /// Refuses a request that somebody may not send at all.
 pub type Refuse = fn(&Call, Reader) -> Dispatched;
 
-/// What refuses an API to those who lack its right on the cluster; nothing where its handler asks for rights itself.
-pub fn for_lack_of_rights(key: ApiKey) -> Option<Refuse> {
-    fn refuse<R: Refusable>(call: &Call, input: Reader) -> Dispatched {
-        let refusal = Refusal::bare(ErrorCode::ClusterAuthorizationFailed);
-        decoded::<R>(call, input, |request| now(call, &request.refused(&refusal)))
-    }
-    let refuse: Refuse = match key {
-        ApiKey::Fetch => refuse::<FetchRequest>,
-        ApiKey::DescribeAcls => refuse::<DescribeAclsRequest>,
-        ApiKey::CreateAcls => refuse::<CreateAclsRequest>,
-        ApiKey::DeleteAcls => refuse::<DeleteAclsRequest>,
-        ApiKey::AlterReplicaLogDirs => refuse::<AlterReplicaLogDirsRequest>,
-        ApiKey::DescribeLogDirs => refuse::<DescribeLogDirsRequest>,
-        ApiKey::ElectLeaders => refuse::<ElectLeadersRequest>,
-        ApiKey::AlterPartitionReassignments => refuse::<AlterPartitionReassignmentsRequest>,
-        ApiKey::ListPartitionReassignments => refuse::<ListPartitionReassignmentsRequest>,
-        ApiKey::DescribeClientQuotas => refuse::<DescribeClientQuotasRequest>,
-        ApiKey::AlterClientQuotas => refuse::<AlterClientQuotasRequest>,
-        ApiKey::DescribeUserScramCredentials => refuse::<DescribeUserScramCredentialsRequest>,
-        ApiKey::AlterUserScramCredentials => refuse::<AlterUserScramCredentialsRequest>,
-        ApiKey::DescribeQuorum => refuse::<DescribeQuorumRequest>,
-        ApiKey::AlterPartition => refuse::<AlterPartitionRequest>,
-        ApiKey::UpdateFeatures => refuse::<UpdateFeaturesRequest>,
-        ApiKey::Envelope => refuse::<EnvelopeRequest>,
-        ApiKey::FetchSnapshot => refuse::<FetchSnapshotRequest>,
-        ApiKey::DescribeCluster => refuse::<DescribeClusterRequest>,
-        ApiKey::BrokerRegistration => refuse::<BrokerRegistrationRequest>,
-        ApiKey::BrokerHeartbeat => refuse::<BrokerHeartbeatRequest>,
-        ApiKey::UnregisterBroker => refuse::<UnregisterBrokerRequest>,
-        ApiKey::AllocateProducerIds => refuse::<AllocateProducerIdsRequest>,
-        ApiKey::ControllerRegistration => refuse::<ControllerRegistrationRequest>,
-        ApiKey::AssignReplicasToDirs => refuse::<AssignReplicasToDirsRequest>,
-        ApiKey::ListConfigResources => refuse::<ListConfigResourcesRequest>,
-        ApiKey::AddRaftVoter => refuse::<AddRaftVoterRequest>,
-        ApiKey::RemoveRaftVoter => refuse::<RemoveRaftVoterRequest>,
-        ApiKey::UpdateRaftVoter => refuse::<UpdateRaftVoterRequest>,
-        ApiKey::UnregisterController => refuse::<UnregisterControllerRequest>,
-        _ => return None,
-    };
-    Some(refuse)
+/// Refuses a request with CLUSTER_AUTHORIZATION_FAILED.
+pub fn cluster_authorization_failed<R: Refusable>(call: &Call, input: Reader) -> Dispatched {
+    let refusal = Refusal::bare(ErrorCode::ClusterAuthorizationFailed);
+    decoded::<R>(call, input, |request| now(call, &request.refused(&refusal)))
 }

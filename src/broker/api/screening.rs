@@ -1,5 +1,7 @@
-//! What clients ask of the controller, less what they may not have done (`ControllerApis`): the rest is decided, and the answer
-//! then completed.
+//! Authorizes the parts of a request that the controller decides (`ControllerApis`).
+//!
+//! Only authorized entries reach the controller. Every other entry is answered here, even one that looks invalid or names
+//! nothing: the controller decides on its uncommitted state, which may have a topic that the image does not have yet.
 
 use std::collections::{HashMap, HashSet};
 use std::hash::Hash;
@@ -12,55 +14,65 @@ use crate::runtime::controller::Answered;
 use crate::runtime::controller_link::Forwarded;
 use crate::runtime::origin::Origin;
 use logbus_model::acl::{Operation, ResourceType};
-use logbus_model::{ErrorCode, Uuid};
+use logbus_model::{ErrorCode, Offset, Principal, Uuid};
 use logbus_state::controller::Refusal;
 use logbus_state::metadata::{ConfigKind, MetadataImage};
-use logbus_wire::messages::alter_client_quotas::AlterClientQuotasRequest;
-use logbus_wire::messages::alter_partition_reassignments::AlterPartitionReassignmentsRequest;
-use logbus_wire::messages::alter_user_scram_credentials::AlterUserScramCredentialsRequest;
-use logbus_wire::messages::create_acls::CreateAclsRequest;
-use logbus_wire::messages::create_delegation_token::CreateDelegationTokenRequest;
 use logbus_wire::messages::create_partitions::{
     CreatePartitionsRequest, CreatePartitionsResponse, CreatePartitionsTopicResult,
 };
 use logbus_wire::messages::create_topics::{CreatableTopicResult, CreateTopicsRequest, CreateTopicsResponse};
-use logbus_wire::messages::delete_acls::DeleteAclsRequest;
 use logbus_wire::messages::delete_topics::{DeletableTopicResult, DeleteTopicsRequest, DeleteTopicsResponse};
-use logbus_wire::messages::elect_leaders::ElectLeadersRequest;
-use logbus_wire::messages::expire_delegation_token::ExpireDelegationTokenRequest;
-use logbus_wire::messages::list_partition_reassignments::ListPartitionReassignmentsRequest;
-use logbus_wire::messages::renew_delegation_token::RenewDelegationTokenRequest;
-use logbus_wire::messages::unregister_broker::UnregisterBrokerRequest;
-use logbus_wire::messages::unregister_controller::UnregisterControllerRequest;
-use logbus_wire::messages::update_features::UpdateFeaturesRequest;
 use logbus_wire::messages::{alter_configs, incremental_alter_configs};
 
-const REFUSED: i16 = ErrorCode::TopicAuthorizationFailed.code();
+const DUPLICATE_NAME: &str = "Duplicate topic name.";
 
-/// Puts into the answer what was held back.
-pub type Complete<A> = Box<dyn FnOnce(&mut A) + Send>;
+/// The result of authorizing a request, whose response is an `A`.
+pub enum Screening<A> {
+    /// The controller may decide the whole request.
+    Allowed,
+    /// The controller may decide what is left of the request. The function adds the removed entries to its response.
+    Partial(Box<dyn FnOnce(&mut A) + Send>),
+    /// The request must not reach the controller. This is its response.
+    Denied(A),
+}
 
-/// A forwarded request, of which a part may be allowed.
-pub trait Screened: Forwarded + Send {
-    /// Takes out what somebody may not have done. Where the whole takes one right, the gate has asked for it.
-    fn screen(&mut self, _: &Rights, _: &MetadataImage) -> Option<Complete<Self::Response>> {
-        None
+impl<A> Screening<A> {
+    /// Runs `decide` unless the request was denied, and completes its response.
+    ///
+    /// # Errors
+    /// Those of `decide`.
+    pub async fn run<F>(self, decide: impl FnOnce() -> F) -> Result<Answered<A>, Refusal>
+    where
+        F: Future<Output = Result<Answered<A>, Refusal>>,
+    {
+        let complete = match self {
+            Screening::Allowed => None,
+            Screening::Partial(complete) => Some(complete),
+            Screening::Denied(answer) => return Ok(Answered { answer, offset: Offset::NONE }),
+        };
+        let mut done = decide().await?;
+        if let Some(complete) = complete {
+            complete(&mut done.answer);
+        }
+        Ok(done)
     }
 }
 
-impl Screened for AlterClientQuotasRequest {}
-impl Screened for AlterPartitionReassignmentsRequest {}
-impl Screened for AlterUserScramCredentialsRequest {}
-impl Screened for CreateAclsRequest {}
-impl Screened for CreateDelegationTokenRequest {}
-impl Screened for DeleteAclsRequest {}
-impl Screened for ElectLeadersRequest {}
-impl Screened for ExpireDelegationTokenRequest {}
-impl Screened for ListPartitionReassignmentsRequest {}
-impl Screened for RenewDelegationTokenRequest {}
-impl Screened for UnregisterBrokerRequest {}
-impl Screened for UnregisterControllerRequest {}
-impl Screened for UpdateFeaturesRequest {}
+/// A forwarded request whose authorization depends on its contents.
+pub trait Screened: Forwarded + Send {
+    /// Removes the entries that `principal` is not authorized for.
+    fn screen(&mut self, principal: &Principal, rights: &Rights, image: &MetadataImage) -> Screening<Self::Response>;
+}
+
+/// Screens a request, unless its principal may do everything.
+pub fn screen<R: Screened>(
+    request: &mut R,
+    principal: &Principal,
+    rights: &Rights,
+    image: &MetadataImage,
+) -> Screening<R::Response> {
+    if rights.are_bounded() { request.screen(principal, rights, image) } else { Screening::Allowed }
+}
 
 /// Has the controller decide what whoever asks may have done. A broker that is no controller passes all of it on: the rights
 /// are the controller's to judge.
@@ -73,12 +85,8 @@ pub async fn forward<R: Screened>(
     mut request: R,
 ) -> Result<Answered<R::Response>, Refusal> {
     let rights = rights_here(broker, &call.origin);
-    let complete = if rights.are_bounded() { request.screen(&rights, &broker.metadata.image()) } else { None };
-    let mut done = broker.controller.forward_in(call.version, &call.origin, request).await?;
-    if let Some(complete) = complete {
-        complete(&mut done.answer);
-    }
-    Ok(done)
+    let screening = screen(&mut request, &call.origin.principal, &rights, &broker.metadata.image());
+    screening.run(|| broker.controller.forward_in(call.version, &call.origin, request)).await
 }
 
 /// What whoever asks may do to what the controller decides, as far as this node is to judge.
@@ -86,109 +94,123 @@ pub fn rights_here(broker: &Broker, origin: &Arc<Origin>) -> Rights {
     if broker.controller.local().is_some() { broker.rights(origin) } else { Rights::ALL }
 }
 
-/// What appears once in a request. The others are refused as duplicates, whoever asks.
-fn once<T: Eq + Hash>(all: impl Iterator<Item = T>) -> HashSet<T> {
-    let mut times: HashMap<T, usize> = HashMap::new();
-    all.for_each(|one| *times.entry(one).or_default() += 1);
-    times.into_iter().filter(|(_, times)| *times == 1).map(|(one, _)| one).collect()
+/// The entries that were removed from a request, in their order.
+struct Rejected<K> {
+    entries: Vec<(K, Refusal)>,
+    positions: HashMap<K, usize>,
+    duplicate_message: &'static str,
+}
+
+impl<K: Clone + Eq + Hash> Rejected<K> {
+    fn new(duplicate_message: &'static str) -> Rejected<K> {
+        Rejected { entries: Vec::new(), positions: HashMap::new(), duplicate_message }
+    }
+
+    /// Returns whether an entry stays in the request, and records it if not. As in Kafka, an entry that appears twice gets
+    /// one INVALID_REQUEST, whether or not it is authorized.
+    fn keeps(&mut self, key: &K, authorized: Result<(), Refusal>) -> bool {
+        let Err(refusal) = authorized else { return true };
+        if let Some(position) = self.positions.get(key) {
+            self.entries[*position].1 = Refusal::new(ErrorCode::InvalidRequest, self.duplicate_message);
+        } else {
+            self.positions.insert(key.clone(), self.entries.len());
+            self.entries.push((key.clone(), refusal));
+        }
+        false
+    }
 }
 
 impl Screened for CreateTopicsRequest {
-    fn screen(&mut self, rights: &Rights, _: &MetadataImage) -> Option<Complete<CreateTopicsResponse>> {
-        let mut held_back = Vec::new();
+    fn screen(&mut self, _: &Principal, rights: &Rights, _: &MetadataImage) -> Screening<CreateTopicsResponse> {
+        let mut rejected = Rejected::new(DUPLICATE_NAME);
         if !rights.allow_cluster(Operation::Create) {
-            let single = once(self.topics.iter().map(|topic| topic.name.clone()));
             self.topics.retain(|topic| {
-                let is_let =
-                    !single.contains(&topic.name) || rights.grant(Operation::Create, ResourceType::Topic, &topic.name);
-                if !is_let {
-                    held_back.push(topic.name.clone());
-                }
-                is_let
+                let authorized = rights.check(Operation::Create, ResourceType::Topic, &topic.name);
+                rejected.keeps(&topic.name, authorized.map_err(|code| Refusal::new(code, "Authorization failed.")))
             });
         }
         let is_hidden = |name: &&String| !rights.allow(Operation::DescribeConfigs, ResourceType::Topic, name);
         let hidden: HashSet<String> = self.topics.iter().map(|topic| &topic.name).filter(is_hidden).cloned().collect();
-        Some(Box::new(move |answer| {
+        Screening::Partial(Box::new(move |answer| {
             for made in answer.topics.iter_mut().filter(|topic| topic.error_code == 0 && hidden.contains(&topic.name)) {
                 *made = CreatableTopicResult {
                     name: std::mem::take(&mut made.name),
                     topic_id: made.topic_id,
                     error_message: None,
-                    topic_config_error_code: REFUSED,
+                    topic_config_error_code: ErrorCode::TopicAuthorizationFailed.code(),
                     ..CreatableTopicResult::default()
                 };
             }
-            answer.topics.extend(held_back.into_iter().map(|name| CreatableTopicResult {
+            answer.topics.extend(rejected.entries.into_iter().map(|(name, refusal)| CreatableTopicResult {
                 name,
-                error_code: REFUSED,
-                error_message: Some("Authorization failed.".to_owned()),
+                error_code: refusal.code.code(),
+                error_message: Some(refusal.text()),
                 ..CreatableTopicResult::default()
             }));
         }))
     }
 }
 
+/// Authorizes the deletion of a topic by name. Only a client that may describe the topic learns whether it exists.
+fn authorize_delete(rights: &Rights, image: &MetadataImage, name: &str) -> Result<(), ErrorCode> {
+    rights.check(Operation::Describe, ResourceType::Topic, name)?;
+    if image.topic(name).is_none() && !rights.allow(Operation::Delete, ResourceType::Topic, name) {
+        return Err(ErrorCode::UnknownTopicOrPartition);
+    }
+    rights.check(Operation::Delete, ResourceType::Topic, name)
+}
+
 impl Screened for DeleteTopicsRequest {
-    /// Whoever may not describe a topic does not learn whether it exists, nor which name an id has.
-    fn screen(&mut self, rights: &Rights, image: &MetadataImage) -> Option<Complete<DeleteTopicsResponse>> {
+    fn screen(&mut self, _: &Principal, rights: &Rights, image: &MetadataImage) -> Screening<DeleteTopicsResponse> {
         if rights.allow_cluster(Operation::Delete) {
-            return None;
+            return Screening::Allowed;
         }
-        let may = |operation, name: &str| rights.grant(operation, ResourceType::Topic, name);
-        let mut held_back = Vec::new();
-        let mut hold = |name: Option<&str>, topic_id| {
-            held_back.push(DeletableTopicResult {
-                name: name.map(str::to_owned),
-                topic_id,
-                error_code: REFUSED,
-                error_message: Some(ErrorCode::TopicAuthorizationFailed.message().to_owned()),
-            });
-            false
+        let (mut names, mut ids) = (Rejected::new(DUPLICATE_NAME), Rejected::new("Duplicate topic id."));
+        let mut keeps_name =
+            |name: &String| names.keeps(name, authorize_delete(rights, image, name).map_err(Refusal::bare));
+        let mut results = Vec::new();
+        let result = |name, topic_id, refusal: Refusal| DeletableTopicResult {
+            name,
+            topic_id,
+            error_code: refusal.code.code(),
+            error_message: Some(refusal.text()),
         };
-        let named = self.topics.iter().filter(|topic| topic.topic_id.is_zero()).filter_map(|topic| topic.name.clone());
-        let single = once(self.topic_names.iter().cloned().chain(named));
-        let ids = self.topics.iter().filter(|topic| topic.name.is_none()).map(|topic| topic.topic_id);
-        let single_ids = once(ids);
-        let mut is_let = |name: &String| {
-            let is_known = image.topic(name).is_some();
-            let may_go = may(Operation::Describe, name) && (!is_known || may(Operation::Delete, name));
-            !single.contains(name) || may_go || hold(Some(name), Uuid::ZERO)
-        };
-        self.topic_names.retain(&mut is_let);
-        self.topics.retain(|topic| match &topic.name {
-            Some(name) if topic.topic_id.is_zero() => is_let(name),
-            _ => true,
-        });
+        self.topic_names.retain(&mut keeps_name);
         self.topics.retain(|topic| {
-            let is_by_id = topic.name.is_none() && single_ids.contains(&topic.topic_id);
-            match image.topic_by_id(topic.topic_id).filter(|_| is_by_id) {
-                Some(known) if !may(Operation::Delete, known.name.as_str()) => {
-                    let name = known.name.as_str();
-                    let may_see = |name: &&str| rights.allow(Operation::Describe, ResourceType::Topic, name);
-                    hold(Some(name).filter(may_see), topic.topic_id)
+            let id = topic.topic_id;
+            let message = match (&topic.name, id.is_zero()) {
+                (Some(name), true) => return keeps_name(name),
+                (None, false) => {
+                    return ids.keeps(&id, rights.check_topic_id(Operation::Delete, image, id).map_err(Refusal::bare));
                 }
-                _ => true,
-            }
+                (None, true) => "Neither topic name nor id were specified.",
+                (Some(_), false) => "You may not specify both topic name and topic id.",
+            };
+            results.push(result(topic.name.clone(), id, Refusal::new(ErrorCode::InvalidRequest, message)));
+            false
         });
-        Some(Box::new(move |answer| answer.responses.extend(held_back)))
+        results.extend(names.entries.into_iter().map(|(name, refusal)| result(Some(name), Uuid::ZERO, refusal)));
+        results.extend(ids.entries.into_iter().map(|(id, refusal)| {
+            let name = image.topic_by_id(id).map(|topic| topic.name.to_string());
+            result(name.filter(|name| rights.allow(Operation::Describe, ResourceType::Topic, name)), id, refusal)
+        }));
+        Screening::Partial(Box::new(move |answer| answer.responses.extend(results)))
     }
 }
 
 impl Screened for CreatePartitionsRequest {
-    fn screen(&mut self, rights: &Rights, _: &MetadataImage) -> Option<Complete<CreatePartitionsResponse>> {
-        let single = once(self.topics.iter().map(|topic| topic.name.clone()));
-        let mut held_back = Vec::new();
+    fn screen(&mut self, _: &Principal, rights: &Rights, _: &MetadataImage) -> Screening<CreatePartitionsResponse> {
+        let mut rejected = Rejected::new(DUPLICATE_NAME);
         self.topics.retain(|topic| {
-            let is_let =
-                !single.contains(&topic.name) || rights.grant(Operation::Alter, ResourceType::Topic, &topic.name);
-            if !is_let {
-                let name = topic.name.clone();
-                held_back.push(CreatePartitionsTopicResult { name, error_code: REFUSED, error_message: None });
-            }
-            is_let
+            let authorized = rights.check(Operation::Alter, ResourceType::Topic, &topic.name);
+            rejected.keeps(&topic.name, authorized.map_err(Refusal::bare))
         });
-        Some(Box::new(move |answer| answer.results.extend(held_back)))
+        let results = rejected.entries.into_iter().map(|(name, refusal)| CreatePartitionsTopicResult {
+            name,
+            error_code: refusal.code.code(),
+            error_message: refusal.message,
+        });
+        Screening::Partial(Box::new(move |answer| answer.results.extend(results)))
     }
 }
 
@@ -217,27 +239,31 @@ fn may_configure(rights: &Rights, operation: Operation, kind: ConfigKind, name: 
     }
 }
 
+fn authorize_alter_configs(rights: &Rights, resource_type: i8, name: &str) -> Result<(), Refusal> {
+    let unknown = || Refusal::new(ErrorCode::InvalidRequest, format!("Unknown resource type {resource_type}"));
+    let kind = ConfigKind::from_code(resource_type).ok_or_else(unknown)?;
+    may_alter_configs(rights, kind, name).map_err(Refusal::bare)
+}
+
 /// Both requests that alter settings differ in their modules alone.
 macro_rules! screened_configs {
     ($($module:ident :: $request:ident;)*) => {$(
         impl Screened for $module::$request {
-            fn screen(&mut self, rights: &Rights, _: &MetadataImage) -> Option<Complete<Self::Response>> {
-                let single = once(self.resources.iter().map(|r| (r.resource_type, r.resource_name.clone())));
-                let mut held_back = Vec::new();
+            fn screen(&mut self, _: &Principal, rights: &Rights, _: &MetadataImage) -> Screening<Self::Response> {
+                let mut rejected = Rejected::new("Duplicate resource.");
                 self.resources.retain(|resource| {
-                    let (resource_type, resource_name) = (resource.resource_type, resource.resource_name.clone());
-                    let refused = ConfigKind::from_code(resource_type)
-                        .and_then(|kind| may_alter_configs(rights, kind, &resource_name).err())
-                        .filter(|_| single.contains(&(resource_type, resource_name.clone())));
-                    held_back.extend(refused.map(|code| $module::AlterConfigsResourceResponse {
-                        error_code: code.code(),
-                        error_message: Some(code.message().to_owned()),
+                    let key = (resource.resource_type, resource.resource_name.clone());
+                    rejected.keeps(&key, authorize_alter_configs(rights, key.0, &key.1))
+                });
+                let results = rejected.entries.into_iter().map(|((resource_type, resource_name), refusal)| {
+                    $module::AlterConfigsResourceResponse {
+                        error_code: refusal.code.code(),
+                        error_message: Some(refusal.text()),
                         resource_type,
                         resource_name,
-                    }));
-                    refused.is_none()
+                    }
                 });
-                Some(Box::new(move |answer| answer.responses.extend(held_back)))
+                Screening::Partial(Box::new(move |answer| answer.responses.extend(results)))
             }
         }
     )*};
@@ -247,3 +273,6 @@ screened_configs! {
     alter_configs::AlterConfigsRequest;
     incremental_alter_configs::IncrementalAlterConfigsRequest;
 }
+
+#[cfg(test)]
+mod tests;

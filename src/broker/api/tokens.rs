@@ -9,26 +9,27 @@ use std::time::Duration;
 use bytes::Bytes;
 
 use super::call::{Call, Dispatched, decoded, now};
+use super::screening::{Screened, Screening};
+use crate::runtime::access::Rights;
 use crate::runtime::broker::Broker;
 use crate::runtime::origin::Origin;
 use logbus_config::SecurityProtocol;
 use logbus_model::acl::{Operation, ResourceType};
 use logbus_model::{ErrorCode, Principal};
 use logbus_state::metadata::MetadataImage;
-use logbus_wire::api::ApiKey;
 use logbus_wire::codec::Reader;
-use logbus_wire::header::HeaderView;
-pub(super) use logbus_wire::messages::create_delegation_token::CreateDelegationTokenRequest;
+use logbus_wire::messages::create_delegation_token::CreateDelegationTokenRequest;
 use logbus_wire::messages::create_delegation_token::CreateDelegationTokenResponse;
 use logbus_wire::messages::describe_delegation_token::{
     DescribeDelegationTokenRequest, DescribeDelegationTokenResponse, DescribedDelegationToken,
     DescribedDelegationTokenRenewer,
 };
-pub(super) use logbus_wire::messages::expire_delegation_token::ExpireDelegationTokenRequest;
+use logbus_wire::messages::expire_delegation_token::ExpireDelegationTokenRequest;
 use logbus_wire::messages::expire_delegation_token::ExpireDelegationTokenResponse;
-pub(super) use logbus_wire::messages::renew_delegation_token::RenewDelegationTokenRequest;
+use logbus_wire::messages::renew_delegation_token::RenewDelegationTokenRequest;
 use logbus_wire::messages::renew_delegation_token::RenewDelegationTokenResponse;
 use logbus_wire::records::metadata::DelegationTokenRecord;
+use logbus_wire::schema::Request;
 
 const NOT_ALLOWED: i16 = ErrorCode::DelegationTokenRequestNotAllowed.code();
 const OFF: i16 = ErrorCode::DelegationTokenAuthDisabled.code();
@@ -74,33 +75,68 @@ fn not_created(
     }
 }
 
-/// The answer to somebody who logged in by a token, if a frame asks for something about tokens.
-pub(super) fn refused(origin: &Arc<Origin>, frame: &Bytes) -> Option<Dispatched> {
-    let key = frame.first_chunk().and_then(|key| ApiKey::from_code(i16::from_be_bytes(*key)))?;
-    if !matches!(
-        key,
-        ApiKey::CreateDelegationToken
-            | ApiKey::RenewDelegationToken
-            | ApiKey::ExpireDelegationToken
-            | ApiKey::DescribeDelegationToken
-    ) {
-        return None;
+/// A request that a client may not send after it authenticated with a delegation token (KIP-48).
+pub(super) trait TokenRequest: Request {
+    /// Returns the response with DELEGATION_TOKEN_REQUEST_NOT_ALLOWED.
+    fn not_allowed(&self, principal: &Principal) -> Self::Response;
+}
+
+impl TokenRequest for CreateDelegationTokenRequest {
+    fn not_allowed(&self, principal: &Principal) -> CreateDelegationTokenResponse {
+        not_created(ErrorCode::DelegationTokenRequestNotAllowed, self, principal)
     }
-    let mut input = Reader::new(frame.clone());
-    let header = HeaderView::read(&mut input).ok()?;
-    let (version, correlation_id) = (header.api_version, header.correlation_id);
-    if !key.versions().contains(&version) {
-        return None;
+}
+
+impl TokenRequest for RenewDelegationTokenRequest {
+    fn not_allowed(&self, _: &Principal) -> RenewDelegationTokenResponse {
+        not_renewed(NOT_ALLOWED, NO_TIME)
     }
-    let call = Call { key, version, correlation_id, origin: Arc::clone(origin) };
-    Some(match key {
-        ApiKey::CreateDelegationToken => decoded(&call, input, |request| {
-            now(&call, &not_created(ErrorCode::DelegationTokenRequestNotAllowed, &request, &origin.principal))
-        }),
-        ApiKey::RenewDelegationToken => now(&call, &not_renewed(NOT_ALLOWED, NO_TIME)),
-        ApiKey::ExpireDelegationToken => now(&call, &not_expired(NOT_ALLOWED, NO_TIME)),
-        _ => now(&call, &DescribeDelegationTokenResponse { error_code: NOT_ALLOWED, ..Default::default() }),
-    })
+}
+
+impl TokenRequest for ExpireDelegationTokenRequest {
+    fn not_allowed(&self, _: &Principal) -> ExpireDelegationTokenResponse {
+        not_expired(NOT_ALLOWED, NO_TIME)
+    }
+}
+
+impl TokenRequest for DescribeDelegationTokenRequest {
+    fn not_allowed(&self, _: &Principal) -> DescribeDelegationTokenResponse {
+        DescribeDelegationTokenResponse { error_code: NOT_ALLOWED, ..Default::default() }
+    }
+}
+
+/// Refuses a token request from a client that authenticated with a token.
+pub(super) fn refuse<R: TokenRequest>(call: &Call, input: Reader) -> Dispatched {
+    decoded::<R>(call, input, |request| now(call, &request.not_allowed(&call.origin.principal)))
+}
+
+/// Returns whether `principal` may create the token. A token for another owner needs CreateTokens on that user.
+fn may_create(request: &CreateDelegationTokenRequest, principal: &Principal, rights: &Rights) -> bool {
+    let owner = owner_of(request, principal);
+    owner == *principal || rights.grant(Operation::CreateTokens, ResourceType::User, &owner.to_string())
+}
+
+impl Screened for CreateDelegationTokenRequest {
+    fn screen(&mut self, principal: &Principal, rights: &Rights, _: &MetadataImage) -> Screening<Self::Response> {
+        if may_create(self, principal, rights) {
+            return Screening::Allowed;
+        }
+        Screening::Denied(not_created(ErrorCode::DelegationTokenAuthorizationFailed, self, principal))
+    }
+}
+
+impl Screened for RenewDelegationTokenRequest {
+    /// No ACL applies: the controller checks the principal against the token's owner and renewers.
+    fn screen(&mut self, _: &Principal, _: &Rights, _: &MetadataImage) -> Screening<Self::Response> {
+        Screening::Allowed
+    }
+}
+
+impl Screened for ExpireDelegationTokenRequest {
+    /// No ACL applies: the controller checks the principal against the token's owner and renewers.
+    fn screen(&mut self, _: &Principal, _: &Rights, _: &MetadataImage) -> Screening<Self::Response> {
+        Screening::Allowed
+    }
 }
 
 /// Serves CreateDelegationToken.
@@ -114,9 +150,7 @@ pub async fn create(
     if !may_ask(&broker, &call.origin) {
         return refused(ErrorCode::DelegationTokenRequestNotAllowed);
     }
-    let owner = owner_of(&request, who);
-    let for_another = owner != *who;
-    if for_another && !broker.allows(&call.origin, Operation::CreateTokens, ResourceType::User, &owner.to_string()) {
+    if !may_create(&request, who, &broker.rights(&call.origin)) {
         return refused(ErrorCode::DelegationTokenAuthorizationFailed);
     }
     if request.renewers.iter().any(|renewer| renewer.principal_type != "User") {

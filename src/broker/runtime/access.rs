@@ -11,7 +11,7 @@ use super::broker::Broker;
 use super::origin::Origin;
 use logbus_config::BrokerConfig;
 use logbus_model::acl::{Operation, ResourceType};
-use logbus_model::{ErrorCode, Offset};
+use logbus_model::{ErrorCode, Offset, Uuid};
 use logbus_state::access::{CLUSTER, Whose};
 use logbus_state::metadata::MetadataImage;
 
@@ -184,6 +184,22 @@ impl Rights {
         if self.grant(operation, kind, name) { Ok(()) } else { Err(refusal_about(kind)) }
     }
 
+    /// Authorizes an operation on a topic that a request names by id. An id never changes its name, so the caller may act on
+    /// the id afterwards.
+    ///
+    /// # Errors
+    /// UNKNOWN_TOPIC_ID if `image` does not have the id. The caller must not look elsewhere: a log outlives its topic's
+    /// metadata, and the controller knows a new topic before the image does.
+    pub(crate) fn check_topic_id(
+        &self,
+        operation: Operation,
+        image: &MetadataImage,
+        id: Uuid,
+    ) -> Result<(), ErrorCode> {
+        let topic = image.topic_by_id(id).ok_or(ErrorCode::UnknownTopicId)?;
+        self.check(operation, ResourceType::Topic, topic.name.as_str())
+    }
+
     /// What he may do to a resource, a bit for each operation (`AuthHelper.authorizedOperations`).
     pub fn operations(&self, kind: ResourceType, name: &str) -> i32 {
         let allowed = kind.operations().iter().filter(|operation| self.allow(**operation, kind, name));
@@ -215,26 +231,28 @@ impl Broker {
 }
 
 #[cfg(test)]
-mod tests {
+pub(crate) mod testing {
+    //! Authorizers and images for unit tests.
+
     use super::*;
-    use logbus_model::{LeaderEpoch, Uuid};
+    use logbus_model::LeaderEpoch;
     use logbus_state::metadata::{LogPosition, MetadataChanges};
     use logbus_wire::records::metadata::{AccessControlEntryRecord, MetadataRecord, TopicRecord};
 
-    fn access(super_users: &str, is_open: bool) -> Access {
+    pub(super) fn access(super_users: &str, is_open: bool) -> Access {
         let policy = AccessPolicy::parse(Some(super_users), Some(&is_open.to_string())).unwrap();
         Access { policy: Some(policy), sorted: ArcSwap::default(), audit: Arc::new(Audit::to_log()) }
     }
 
     /// The image after one more record.
-    fn next(image: &Arc<MetadataImage>, record: MetadataRecord) -> Arc<MetadataImage> {
+    pub(super) fn next(image: &Arc<MetadataImage>, record: MetadataRecord) -> Arc<MetadataImage> {
         let mut next = MetadataImage::clone(image);
         next.apply(&record, &mut MetadataChanges::default()).unwrap();
         let offset = image.offset().next();
         Arc::new(next.at(LogPosition { offset, epoch: LeaderEpoch(1) }))
     }
 
-    fn entry(id: u128, topic: &str) -> MetadataRecord {
+    pub(super) fn acl(id: u128, topic: &str, operation: Operation) -> MetadataRecord {
         MetadataRecord::AccessControlEntryRecord(AccessControlEntryRecord {
             id: Uuid(id),
             resource_type: ResourceType::Topic.code(),
@@ -242,9 +260,32 @@ mod tests {
             pattern_type: 3,
             principal: "User:ANONYMOUS".into(),
             host: "*".into(),
-            operation: Operation::Read.code(),
+            operation: operation.code(),
             permission_type: 3,
         })
+    }
+
+    /// Returns an image with these topics, and with ACLs that allow the anonymous user operations on topic names.
+    pub(crate) fn image_with(acls: &[(&str, Operation)], topics: &[(&str, Uuid)]) -> Arc<MetadataImage> {
+        let acls = acls.iter().zip(1..).map(|((topic, operation), id)| acl(id, topic, *operation));
+        let topics = topics.iter().map(|(name, id)| TopicRecord { name: (*name).into(), topic_id: *id });
+        acls.chain(topics.map(MetadataRecord::TopicRecord)).fold(Arc::default(), |image, record| next(&image, record))
+    }
+
+    /// Returns what the anonymous user may do under the ACLs of an image.
+    pub(crate) fn rights_of(image: &Arc<MetadataImage>) -> Rights {
+        access("", false).rights(image, &Arc::new(Origin::someone()))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::testing::{access, acl, image_with, next, rights_of};
+    use super::*;
+    use logbus_wire::records::metadata::{MetadataRecord, TopicRecord};
+
+    fn entry(id: u128, topic: &str) -> MetadataRecord {
+        acl(id, topic, Operation::Read)
     }
 
     #[test]
@@ -263,6 +304,15 @@ mod tests {
         assert!(may_read(&third, "b"));
         assert!(!may_read(&first, "b"), "who is at work on an older image is judged by that");
         assert!(may_read(&third, "b"));
+    }
+
+    #[test]
+    fn a_topic_id_is_authorized_by_its_name_and_an_unknown_id_is_refused() {
+        let image = image_with(&[("a", Operation::Read)], &[("a", Uuid(1000)), ("b", Uuid(1001))]);
+        let rights = rights_of(&image);
+        let results = [1000, 1001, 1002, 0].map(|id| rights.check_topic_id(Operation::Read, &image, Uuid(id)));
+        let unknown = Err(ErrorCode::UnknownTopicId);
+        assert_eq!(results, [Ok(()), Err(ErrorCode::TopicAuthorizationFailed), unknown, unknown]);
     }
 
     #[test]

@@ -5,6 +5,7 @@ mod line;
 mod matrix;
 mod probes;
 mod rules;
+mod under_change;
 
 /// The setting that turns them on.
 const AUTHORIZER: &str = "authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer";

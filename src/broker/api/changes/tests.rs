@@ -1,7 +1,7 @@
 use super::*;
 use crate::api::table::TABLE;
 use logbus_wire::messages::create_topics::{
-    CreatableTopic, CreatableTopicConfig, CreatableTopicResult, CreateTopicsResponse,
+    CreatableTopic, CreatableTopicConfig, CreatableTopicResult, CreateTopicsRequest, CreateTopicsResponse,
 };
 use logbus_wire::messages::incremental_alter_configs::{
     AlterConfigsResource, AlterConfigsResourceResponse, AlterableConfig, IncrementalAlterConfigsRequest,
@@ -12,7 +12,7 @@ use logbus_wire::messages::incremental_alter_configs::{
 fn whatever_the_controller_is_asked_to_change_has_a_line() {
     let changes = |key| key != ApiKey::ListPartitionReassignments;
     for api in TABLE.iter().filter(|api| api.decide.is_some() && changes(api.key)) {
-        assert!(row(api.key).is_some(), "{} changes something, and the trail does not know what", api.key);
+        assert!(api.audit.is_some(), "{} changes something, and the trail does not know what", api.key);
     }
 }
 

@@ -79,9 +79,8 @@ impl Fetch {
         let planned = self.broker.fetch_sessions.lock().look(self.mode, changed);
         let mut have: usize = reads.iter().map(Read::bytes).sum();
         let mut bound = self.bound_left(reads);
-        for planned in planned {
-            let slot = planned.slot;
-            let target = self.target(planned);
+        for target in self.authorized_targets(planned) {
+            let slot = target.slot;
             let at = places.get(&slot).copied();
             // What is read anew counts once.
             let before = at.map_or(0, |at| reads[at].bytes());

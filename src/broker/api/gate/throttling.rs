@@ -11,17 +11,10 @@ use bytes::{Bytes, BytesMut};
 use super::Session;
 use crate::api::call::Answer;
 use crate::api::response::{Chunk, Response};
-use crate::api::table::{self, Quota};
+use crate::api::table::{self, Api, Quota, ThrottleField};
 use crate::runtime::quotas::Resource;
 use logbus_wire::api::ApiKey;
 use logbus_wire::codec::Reader;
-use logbus_wire::messages::api_versions::ApiVersionsResponse;
-use logbus_wire::messages::create_delegation_token::CreateDelegationTokenResponse;
-use logbus_wire::messages::describe_delegation_token::DescribeDelegationTokenResponse;
-use logbus_wire::messages::expire_delegation_token::ExpireDelegationTokenResponse;
-use logbus_wire::messages::offset_delete::OffsetDeleteResponse;
-use logbus_wire::messages::produce::ProduceResponse;
-use logbus_wire::messages::renew_delegation_token::RenewDelegationTokenResponse;
 use logbus_wire::schema::Message;
 
 /// A request that was answered.
@@ -66,7 +59,7 @@ impl Session {
         }
         let pause = of_bytes.max(of_time).max(of_changes);
         if pause > of_changes {
-            tell(response, api.key, worked.version, pause);
+            tell(response, api, worked.version, pause);
         }
         pause
     }
@@ -95,40 +88,6 @@ impl Session {
     }
 }
 
-/// Where an answer has its `throttle_time_ms`.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Place {
-    /// Before all else.
-    First,
-    /// Behind something whose length is not known.
-    Behind,
-    /// It has none.
-    Nowhere,
-}
-
-const fn place(key: ApiKey, version: i16) -> Place {
-    let since = match key {
-        ApiKey::DescribeQuorum => return Place::Nowhere,
-        ApiKey::Produce
-        | ApiKey::ApiVersions
-        | ApiKey::CreateDelegationToken
-        | ApiKey::RenewDelegationToken
-        | ApiKey::ExpireDelegationToken
-        | ApiKey::DescribeDelegationToken
-        | ApiKey::OffsetDelete => return Place::Behind,
-        ApiKey::Metadata | ApiKey::OffsetCommit | ApiKey::OffsetFetch => 3,
-        ApiKey::ListOffsets | ApiKey::JoinGroup => 2,
-        ApiKey::FindCoordinator
-        | ApiKey::Heartbeat
-        | ApiKey::LeaveGroup
-        | ApiKey::SyncGroup
-        | ApiKey::DescribeGroups
-        | ApiKey::ListGroups => 1,
-        _ => 0,
-    };
-    if version >= since { Place::First } else { Place::Nowhere }
-}
-
 /// Where an answer's body begins: behind length, correlation id and perhaps an empty tag section.
 const fn body_at(key: ApiKey, version: i16) -> usize {
     8 + key.response_header_version(version) as usize
@@ -142,28 +101,12 @@ fn told(response: &Response, key: ApiKey, version: i16) -> u32 {
 }
 
 /// Tells of a pause in an answer that was written without one.
-fn tell(response: &mut Response, key: ApiKey, version: i16, ms: u32) {
+fn tell(response: &mut Response, api: &Api, version: i16, ms: u32) {
     let ms = i32::try_from(ms).unwrap_or(i32::MAX);
-    match place(key, version) {
-        Place::Nowhere => {}
-        Place::First => overwrite(response, body_at(key, version), ms),
-        Place::Behind => match key {
-            ApiKey::Produce => rewrite::<ProduceResponse>(response, key, version, |m| m.throttle_time_ms = ms),
-            ApiKey::ApiVersions => rewrite::<ApiVersionsResponse>(response, key, version, |m| m.throttle_time_ms = ms),
-            ApiKey::CreateDelegationToken => {
-                rewrite::<CreateDelegationTokenResponse>(response, key, version, |m| m.throttle_time_ms = ms);
-            }
-            ApiKey::RenewDelegationToken => {
-                rewrite::<RenewDelegationTokenResponse>(response, key, version, |m| m.throttle_time_ms = ms);
-            }
-            ApiKey::ExpireDelegationToken => {
-                rewrite::<ExpireDelegationTokenResponse>(response, key, version, |m| m.throttle_time_ms = ms);
-            }
-            ApiKey::DescribeDelegationToken => {
-                rewrite::<DescribeDelegationTokenResponse>(response, key, version, |m| m.throttle_time_ms = ms);
-            }
-            _ => rewrite::<OffsetDeleteResponse>(response, key, version, |m| m.throttle_time_ms = ms),
-        },
+    match api.throttle_field {
+        ThrottleField::First { since } if version >= since => overwrite(response, body_at(api.key, version), ms),
+        ThrottleField::First { .. } | ThrottleField::Absent => {}
+        ThrottleField::Later(set) => set(response, version, ms),
     }
 }
 
@@ -187,7 +130,12 @@ fn overwrite(response: &mut Response, mut at: usize, number: i32) {
 }
 
 /// Reads an answer and writes it again with a change. Few answers need it, and none of them is large.
-fn rewrite<M: Message>(response: &mut Response, key: ApiKey, version: i16, change: impl FnOnce(&mut M)) {
+pub(in crate::api) fn rewrite<M: Message>(
+    response: &mut Response,
+    key: ApiKey,
+    version: i16,
+    change: impl FnOnce(&mut M),
+) {
     let mut whole = BytesMut::new();
     for chunk in &response.chunks {
         let Chunk::Bytes(bytes) = chunk else { return };
@@ -211,11 +159,15 @@ mod tests {
     use super::*;
     use crate::api::table::TABLE;
 
+    fn row(key: ApiKey) -> &'static Api {
+        TABLE.iter().find(|api| api.key == key && api.quota != Quota::Exempt).unwrap()
+    }
+
     /// Tells of a pause in an empty answer of each version, and looks whether a client reads it.
     fn check<M: Message>(key: ApiKey) {
         for version in M::VERSIONS {
             let mut response = Response::encode(&M::default(), key, version, 7);
-            tell(&mut response, key, version, 1_234);
+            tell(&mut response, row(key), version, 1_234);
             let [Chunk::Bytes(written)] = response.chunks.as_slice() else { panic!("{key} is bytes") };
             let read = M::read(&mut Reader::new(written.slice(body_at(key, version)..)), version).unwrap();
             let mut expected = M::default().to_json(version);
@@ -303,7 +255,7 @@ mod tests {
     fn an_answer_that_shares_its_body_with_others_gets_its_own() {
         let body = Bytes::from_static(&[0, 0, 0, 0, 9]);
         let mut response = Response::of_body(body.clone(), ApiKey::Metadata, 12, 7);
-        tell(&mut response, ApiKey::Metadata, 12, 5);
+        tell(&mut response, row(ApiKey::Metadata), 12, 5);
         let [_, Chunk::Bytes(told)] = response.chunks.as_slice() else { panic!("head and body") };
         assert_eq!((&**told, &*body), (&[0, 0, 0, 5, 9][..], &[0, 0, 0, 0, 9][..]));
     }

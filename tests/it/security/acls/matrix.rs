@@ -32,9 +32,9 @@ const SUPER_USER: &str = "super-user";
 
 /// The ports of a node.
 #[derive(Clone, Copy)]
-struct Ports {
-    broker: u16,
-    controller: u16,
+pub(super) struct Ports {
+    pub broker: u16,
+    pub controller: u16,
 }
 
 fn file() -> PathBuf {
@@ -57,7 +57,7 @@ fn id_of(admin: &mut Line, name: &str) -> Uuid {
 }
 
 /// Makes what requests name and may have deleted, and deletes what they may have made.
-fn prepare(admin: &mut Line, cluster_id: &str) -> World {
+pub(super) fn prepare(admin: &mut Line, cluster_id: &str) -> World {
     let gone = DeleteTopicsRequest { topic_names: vec!["m-auto".into()], timeout_ms: 30_000, ..Default::default() };
     admin.ask(&gone, 5).unwrap();
     let topics = ["m-topic", "m-gone", "m-doomed"].map(|name| CreatableTopic {
@@ -74,7 +74,7 @@ fn prepare(admin: &mut Line, cluster_id: &str) -> World {
 }
 
 /// Makes the group and the transactional id that requests name, and waits for their coordinators.
-fn begin(admin: &mut Line) {
+pub(super) fn begin(admin: &mut Line) {
     id_of(admin, "m-topic");
     let commit = probes::commit_of_group();
     let has_group = wait_until(|| {
@@ -144,14 +144,18 @@ fn apache() -> Option<Matrix> {
     }))
 }
 
-fn own() -> Matrix {
-    matrix(|settings| {
-        let ports = Ports { broker: free_port(), controller: free_port() };
-        let listeners =
-            format!("listeners=PLAINTEXT://127.0.0.1:{},CONTROLLER://127.0.0.1:{}", ports.broker, ports.controller);
-        let settings: Vec<&str> = settings.iter().copied().chain([&*listeners]).collect();
-        (Broker::with(&settings), ports)
-    })
+/// Starts a logbus node with more settings.
+pub(super) fn start_logbus(settings: &[&str]) -> (Broker, Ports) {
+    let ports = Ports { broker: free_port(), controller: free_port() };
+    let listeners =
+        format!("listeners=PLAINTEXT://127.0.0.1:{},CONTROLLER://127.0.0.1:{}", ports.broker, ports.controller);
+    let settings: Vec<&str> = settings.iter().copied().chain([&*listeners]).collect();
+    (Broker::with(&settings), ports)
+}
+
+/// Returns Kafka's recorded responses under one set of ACLs, by probe.
+pub(super) fn recorded(set: &str) -> BTreeMap<String, String> {
+    read(&std::fs::read_to_string(file()).unwrap()).remove(set).unwrap()
 }
 
 fn write(matrix: &Matrix) -> String {
@@ -201,7 +205,7 @@ fn the_authorization_matrix_is_that_of_apache_kafka() {
     if std::env::var_os("LOGBUS_RECORD_MATRIX").is_some() {
         std::fs::write(file(), write(&apache().expect("Apache Kafka's jars and java"))).unwrap();
     }
-    let (kafka, own) = (read(&std::fs::read_to_string(file()).unwrap()), own());
+    let (kafka, own) = (read(&std::fs::read_to_string(file()).unwrap()), matrix(start_logbus));
     let mut wrong: BTreeMap<(&str, &str, &str), Vec<&str>> = BTreeMap::new();
     for (set, column) in &kafka {
         for (probe, expected) in column {

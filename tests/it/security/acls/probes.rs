@@ -17,6 +17,7 @@ use logbus::wire::schema::{Request, Wire};
 use super::line::Line;
 
 /// What requests have to name that the server chose.
+#[derive(Clone)]
 pub struct World {
     /// The cluster.
     pub cluster_id: String,

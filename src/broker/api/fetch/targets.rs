@@ -1,0 +1,78 @@
+//! Authorizes the partitions of a fetch and looks them up. This is the only place where a fetch gets a partition to read.
+
+use super::super::fetch_replicas::FollowerOf;
+use super::{FETCH_BY_ID, Fetch, Target};
+use logbus_model::acl::{Operation, ResourceType};
+use logbus_model::{ErrorCode, Offset};
+use logbus_state::fetch_session::{FetchKey, FetchMode, Planned};
+
+impl Fetch {
+    /// Returns a target for each planned partition, with an error in place of those that the client may not read.
+    pub(super) fn authorized_targets(&self, plan: Vec<Planned>) -> Vec<Target> {
+        let rights = self.broker.rights(&self.call.origin);
+        if !rights.are_bounded() || (self.follower.is_some() && rights.grant_cluster(Operation::ClusterAction)) {
+            return plan.into_iter().map(|planned| self.target(planned)).collect();
+        }
+        if self.follower.is_some() {
+            return plan.into_iter().map(|planned| denied(planned, ErrorCode::TopicAuthorizationFailed)).collect();
+        }
+        let image = self.broker.metadata.peek();
+        let authorize = |key: &FetchKey| {
+            if self.call.version >= FETCH_BY_ID {
+                rights.check_topic_id(Operation::Read, &image, key.topic_id)
+            } else {
+                rights.check(Operation::Read, ResourceType::Topic, &key.topic)
+            }
+        };
+        let mut targets: Vec<Target> = Vec::with_capacity(plan.len());
+        let mut authorized = Err(ErrorCode::TopicAuthorizationFailed);
+        for planned in plan {
+            // The partitions of a topic are adjacent, so one check covers them all.
+            let key = &planned.key;
+            if targets.last().is_none_or(|last| (last.key.topic_id, &last.key.topic) != (key.topic_id, &key.topic)) {
+                authorized = authorize(key);
+            }
+            targets.push(match authorized {
+                Ok(()) => self.target(planned),
+                Err(code) => denied(planned, code),
+            });
+        }
+        targets
+    }
+
+    /// Looks up the partition, the high watermark that a follower last received, and whether replication is throttled.
+    fn target(&self, planned: Planned) -> Target {
+        let Planned { key, want, slot, told, is_fresh } = planned;
+        let partition = if self.call.version >= FETCH_BY_ID {
+            self.broker.replicas.by_id(key.topic_id, key.partition)
+        } else {
+            self.broker.replicas.by_name(&key.topic, key.partition)
+        };
+        if let (true, Some(session_changes), Ok(partition)) = (is_fresh, &self.session_changes, &partition) {
+            // Watch before reading, so that no later append is missed.
+            partition.watch(session_changes, slot);
+        }
+        let is_throttled =
+            |follower: FollowerOf| partition.as_ref().is_ok_and(|p| p.is_leader_throttled(follower.id()));
+        let throttled = self.follower.is_some_and(is_throttled);
+        let told = match (self.follower, self.mode) {
+            // A follower without a session gets a new high watermark only together with records.
+            (Some(_), FetchMode::Sessionless) => Offset(i64::MAX),
+            _ => told.map_or(Offset::NONE, Offset),
+        };
+        Target { key, want, slot, partition, told, preferred: None, throttled, denied: false }
+    }
+}
+
+fn denied(Planned { key, want, slot, .. }: Planned, code: ErrorCode) -> Target {
+    Target {
+        key,
+        want,
+        slot,
+        partition: Err(code),
+        told: Offset::NONE,
+        preferred: None,
+        throttled: false,
+        denied: true,
+    }
+}

@@ -1,0 +1,165 @@
+//! A row of the API table, and the macro that builds rows. No column has a default, so an incomplete row does not compile.
+
+use crate::api::call::{Call, Dispatched, Service};
+use crate::api::changes::Capture;
+use crate::api::envelopes::Decide;
+use crate::api::refusals::Refuse;
+use crate::api::response::Response;
+use crate::runtime::access::Rights;
+use crate::runtime::origin::Face;
+use logbus_model::acl::{Operation, ResourceType};
+use logbus_wire::api::ApiKey;
+use logbus_wire::codec::Reader;
+
+/// An API as this node serves it.
+pub struct Api {
+    /// The API key, which also gives the supported versions.
+    pub key: ApiKey,
+    /// The listener roles that serve it.
+    pub faces: &'static [Face],
+    /// The ACLs that a request may need. Which of them apply depends on the request.
+    pub rights: &'static [(Operation, ResourceType)],
+    /// The quota that it counts against.
+    pub quota: Quota,
+    pub(in crate::api) authorization: Authorization,
+    pub(in crate::api) throttle_field: ThrottleField,
+    /// Captures a request for the audit log; `None` if its effects are not audited.
+    pub(in crate::api) audit: Option<Capture>,
+    /// Decides a request that another broker forwarded; `None` if the API is not forwarded.
+    pub(in crate::api) decide: Option<Decide>,
+    pub(in crate::api) serve: fn(&mut Service, Call, Reader) -> Dispatched,
+}
+
+impl Api {
+    /// Returns the operation on the cluster that every request needs, if there is one. It is checked before the handler runs.
+    pub const fn gate_right(&self) -> Option<Operation> {
+        match self.authorization {
+            Authorization::Cluster(operation, _) => Some(operation),
+            Authorization::Open | Authorization::InHandler | Authorization::Token(_) => None,
+        }
+    }
+
+    /// Returns whether a principal with these ACLs has the [`Api::gate_right`].
+    pub fn lets_in(&self, rights: &Rights) -> bool {
+        self.cluster_denial(rights).is_none()
+    }
+
+    /// Returns the function that refuses a request if its principal lacks the [`Api::gate_right`].
+    pub(in crate::api) fn cluster_denial(&self, rights: &Rights) -> Option<Refuse> {
+        match self.authorization {
+            Authorization::Cluster(operation, refuse) => (!rights.grant_cluster(operation)).then_some(refuse),
+            Authorization::Open | Authorization::InHandler | Authorization::Token(_) => None,
+        }
+    }
+}
+
+/// Where an API is authorized, and how a request is refused.
+#[derive(Clone, Copy)]
+pub(in crate::api) enum Authorization {
+    /// Every client may use it.
+    Open,
+    /// Every request needs this operation on the cluster.
+    Cluster(Operation, Refuse),
+    /// The handler authorizes each resource of the request.
+    InHandler,
+    /// As `InHandler`, but a client that authenticated with a delegation token is refused.
+    Token(Refuse),
+}
+
+/// The quota that a request counts against.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Quota {
+    /// None: a delay would harm the cluster more than its client.
+    Exempt,
+    /// The time it takes (`request_percentage`).
+    Time,
+    /// The bytes it brings (`producer_byte_rate`), and its time.
+    Produced,
+    /// The bytes it takes away (`consumer_byte_rate`), and its time.
+    Fetched,
+    /// The changes it asks for (`controller_mutation_rate`), and its time.
+    Mutations,
+}
+
+/// Where a response has its `throttle_time_ms`.
+#[derive(Clone, Copy)]
+pub(in crate::api) enum ThrottleField {
+    /// It is the first field from version `since` on, and is overwritten in place.
+    First { since: i16 },
+    /// It follows other fields. The function takes the version and the milliseconds, and encodes the response again.
+    Later(fn(&mut Response, i16, i32)),
+    /// The response has no such field, or is never throttled.
+    Absent,
+}
+
+/// Builds the rows. Each starts with its request type and its listeners, followed by these columns:
+///
+/// | column | value | meaning |
+/// |---|---|---|
+/// | `acls` | `gate[Operation Cluster]` | checked before the handler runs; the request must be `Refusable` |
+/// | | `handler[…]` | the handler checks these; a forwarded request must be `Screened` |
+/// | | `token[…]` | as `handler`; the request must be a `TokenRequest` |
+/// | | `open[]` | no authorization |
+/// | `quota` | a [`Quota`] | unless `Exempt`, followed by the [`ThrottleField`]: `first(VERSION)`, `later` or `absent` |
+/// | `audit` | `changes` | logs what the request changed; it must implement `Changes` and be served by `later` |
+/// | | `created_topics` | logs the topics that the request auto-created |
+/// | | `none` | logs only authorization results |
+/// | `route` | `controller` | the active controller decides; the request must be `Forwarded` |
+/// | | `local` | is never accepted in an Envelope |
+/// | `serve` | `later HANDLER` | an async function from the decoded request to its response |
+/// | | `direct HANDLER` | a function that decodes and encodes by itself |
+macro_rules! apis {
+    ($($module:ident :: $request:ident on $faces:ident {
+        acls: $check:ident [$($right:ident $on:ident),*],
+        quota: $quota:ident $($field:ident $(($since:literal))?)?,
+        audit: $audit:ident,
+        route: $route:ident,
+        serve: $how:ident $handler:expr,
+    })*) => {
+        &[$(Api {
+            key: <messages::$module::$request as Request>::KEY,
+            faces: $faces,
+            rights: &[$((Operation::$right, ResourceType::$on)),*],
+            quota: Quota::$quota,
+            authorization: apis!(@acls $check [$($right $on),*] messages::$module::$request),
+            throttle_field: apis!(@quota $quota [$($field $($since)?)?] messages::$module::$request),
+            audit: apis!(@audit $audit $how messages::$module::$request),
+            decide: apis!(@route $route $check messages::$module::$request),
+            serve: apis!(@serve $how $handler, messages::$module::$request),
+        }),*]
+    };
+
+    (@acls open [] $request:ty) => { Authorization::Open };
+    (@acls gate [$right:ident Cluster] $request:ty) => {
+        Authorization::Cluster(Operation::$right, refusals::cluster_authorization_failed::<$request>)
+    };
+    (@acls handler [$($right:ident $on:ident),+] $request:ty) => { Authorization::InHandler };
+    (@acls token [$($right:ident $on:ident),*] $request:ty) => { Authorization::Token(tokens::refuse::<$request>) };
+
+    (@quota Exempt [] $request:ty) => { ThrottleField::Absent };
+    (@quota $quota:ident [absent] $request:ty) => { ThrottleField::Absent };
+    (@quota $quota:ident [first $since:literal] $request:ty) => { ThrottleField::First { since: $since } };
+    (@quota $quota:ident [later] $request:ty) => {
+        ThrottleField::Later(|response, version, ms| {
+            let set = |message: &mut <$request as Request>::Response| message.throttle_time_ms = ms;
+            gate::rewrite(response, <$request as Request>::KEY, version, set);
+        })
+    };
+
+    (@audit none $how:ident $request:ty) => { None };
+    (@audit changes later $request:ty) => { Some(changes::capture::<$request>) };
+    (@audit created_topics $how:ident $request:ty) => {
+        Some(changes::capture::<messages::create_topics::CreateTopicsRequest>)
+    };
+
+    (@route local $check:ident $request:ty) => { None };
+    (@route controller gate $request:ty) => { Some(envelopes::decide_whole::<$request>) };
+    (@route controller $check:ident $request:ty) => { Some(envelopes::decide_screened::<$request>) };
+
+    (@serve direct $handler:expr, $request:ty) => { $handler };
+    (@serve later $handler:expr, $request:ty) => {
+        |service, call, input| later::<$request, _, _>(service, call, input, $handler)
+    };
+}
+
+pub(super) use apis;
