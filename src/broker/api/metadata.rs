@@ -1,6 +1,6 @@
 //! What clients ask about brokers, topics and partitions: Metadata (3) and DescribeTopicPartitions (75).
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -243,7 +243,7 @@ impl Look<'_> {
                 is_internal: false,
                 ..topic_error(Some(name.clone()), Uuid::ZERO, ErrorCode::TopicAuthorizationFailed)
             },
-            Some(name) => match self.image.topic(name) {
+            Some(name) => match self.image.topic(name).filter(|_| !errors.contains_key(name)) {
                 Some(topic) => self.topic(topic),
                 None => {
                     let unknown = match TopicName::new(name) {
@@ -262,7 +262,9 @@ impl Look<'_> {
     }
 }
 
-/// Creates the topics that are asked for and missing, where settings and rights allow it, and says why not where not.
+/// Auto-creates the requested topics that do not exist, and returns the error to report for each.
+///
+/// As in Kafka, the request that creates a topic gets UNKNOWN_TOPIC_OR_PARTITION for it, and the client's retry finds it.
 async fn create_missing(
     broker: &Arc<Broker>,
     call: &Call,
@@ -271,9 +273,9 @@ async fn create_missing(
     if !broker.config.auto_create_topics() {
         return BTreeMap::new();
     }
-    let missing: Vec<String> = {
+    let missing: BTreeSet<String> = {
         let image = broker.metadata.peek();
-        let names = wanted.iter().filter_map(|topic| topic.name.as_ref());
+        let names = wanted.iter().filter(|topic| topic.topic_id.is_zero()).filter_map(|topic| topic.name.as_ref());
         names.filter(|name| TopicName::new(name).is_ok() && image.topic(name).is_none()).cloned().collect()
     };
     let rights = broker.rights(&call.origin);
@@ -282,7 +284,11 @@ async fn create_missing(
     let may_create_all = rights.allow_cluster(Operation::Create);
     let (made, barred): (Vec<String>, Vec<String>) =
         seen.partition(|name| may_create_all || rights.grant(Operation::Create, ResourceType::Topic, name));
-    let mut errors = if made.is_empty() { BTreeMap::new() } else { create_on_demand(broker, call, made).await };
+    let mut errors: BTreeMap<String, ErrorCode> =
+        made.iter().map(|name| (name.clone(), ErrorCode::UnknownTopicOrPartition)).collect();
+    if !made.is_empty() {
+        errors.extend(create_on_demand(broker, call, made).await);
+    }
     errors.extend(barred.into_iter().map(|name| (name, ErrorCode::TopicAuthorizationFailed)));
     errors
 }

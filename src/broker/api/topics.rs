@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use super::call::Call;
+use super::changes;
 use super::screening::forward;
 use crate::runtime::broker::Broker;
 use crate::runtime::internal_topics;
@@ -119,8 +120,14 @@ pub async fn create_on_demand(broker: &Arc<Broker>, call: &Call, names: Vec<Stri
         .collect();
     let request = CreateTopicsRequest { topics, timeout_ms: ON_DEMAND_MS, validate_only: false };
     let wanted: Vec<String> = request.topics.iter().map(|topic| topic.name.clone()).collect();
+    let watch = changes::watch(broker, call, &request);
     match broker.controller.forward(&call.origin, request).await {
         Ok(done) => {
+            if let Some(watch) = watch {
+                // Clients repeat a failed auto-creation with every metadata refresh, which would flood the audit log.
+                let topics = done.answer.topics.iter().filter(|topic| topic.error_code == 0).cloned().collect();
+                watch.tell(&CreateTopicsResponse { topics, ..CreateTopicsResponse::default() });
+            }
             served(broker, done.offset, 30_000).await;
             let failed = done.answer.topics.into_iter().filter_map(|topic| {
                 let error = ErrorCode::from_code(topic.error_code);

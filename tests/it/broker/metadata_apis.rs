@@ -12,6 +12,7 @@ use logbus::wire::messages::describe_topic_partitions::{
 use logbus::wire::messages::find_coordinator::FindCoordinatorRequest;
 use logbus::wire::messages::init_producer_id::InitProducerIdRequest;
 use logbus::wire::messages::list_transactions::ListTransactionsRequest;
+use logbus::wire::messages::metadata::{MetadataRequest, MetadataRequestTopic};
 
 use crate::support::harness::{Broker, wait_until};
 use crate::support::talk::Talk;
@@ -97,6 +98,19 @@ fn legacy_alter_configs_replaces_everything_that_was_set_on_a_topic() {
     assert_eq!(replace(&talk, "orders", &[], false), ErrorCode::None);
     assert_eq!(set_on(&talk, "orders"), pairs(&[]));
     assert_eq!(set_on(&talk, "other"), pairs(&[("retention.ms", "7")]), "no other topic is touched");
+}
+
+#[test]
+fn the_metadata_request_that_auto_creates_a_topic_gets_unknown_topic_and_a_retry_finds_it() {
+    let broker = Broker::start();
+    let talk = Talk::with(&broker.bootstrap());
+    for (version, names) in [(1, &["old"][..]), (12, &["new"]), (12, &["twice", "twice"])] {
+        let topic = |name: &&str| MetadataRequestTopic { name: Some((*name).into()), ..Default::default() };
+        let request = MetadataRequest { topics: Some(names.iter().map(topic).collect()), ..Default::default() };
+        let first = talk.ask_in(&request, version).topics.remove(0);
+        assert_eq!((first.error_code, first.partitions.len()), (3, 0), "{names:?}");
+        assert!(wait_until(|| talk.ask_in(&request, version).topics[0].partitions.len() == 1), "{names:?}");
+    }
 }
 
 #[test]

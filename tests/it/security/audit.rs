@@ -85,6 +85,15 @@ fn many_denials_take_a_few_lines_and_the_others_are_counted() {
 }
 
 #[test]
+fn an_auto_created_topic_is_audited() {
+    let node = Guarded::start(&[], &[]);
+    assert_eq!(node.run_as(ADMIN, "produce fresh", "value\n").code, 0);
+    let created = &node.told(&[("event", "change"), ("resource_name", "fresh")])[0];
+    let fields = ["principal", "api", "operation", "outcome"].map(|field| created[field].as_str().unwrap());
+    assert_eq!(fields, ["User:admin", "Metadata", "CREATE", "done"]);
+}
+
+#[test]
 fn without_a_trail_denials_are_in_the_log() {
     let node = Guarded::start(&["logbus.audit.file="], &[]);
     assert_ne!(node.run_as(ALICE, "topics create mine", "").code, 0);

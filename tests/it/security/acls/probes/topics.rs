@@ -131,7 +131,6 @@ pub fn probes() -> Vec<Probe> {
         ),
         seen(Broker, 13, "id", |w| metadata(Some(&[(None, w.topic)]), false), see_metadata),
         seen(Broker, 13, "unknown-id", |_| metadata(Some(&[(None, UNKNOWN)]), false), see_metadata),
-        // One of them creates it at once, the other while its client asks again.
         seen(Broker, 9, "created", |_| metadata(Some(&[(Some("m-auto"), Uuid::ZERO)]), true), by_right),
         seen(
             Broker,
