@@ -77,6 +77,14 @@ pub fn close(reason: String) -> Dispatched {
     Dispatched::Now(Answer::Close(reason))
 }
 
+/// Closes the connection of a client that uses an API version outside the supported range.
+pub(super) fn unsupported_version(key: ApiKey, version: i16) -> Dispatched {
+    let (min, max) = key.versions().into_inner();
+    let advice =
+        if version < min { "upgrade the client" } else { "let the client negotiate versions with ApiVersions" };
+    close(format!("version {version} of {key} is not served (supported: {min} to {max}); {advice}"))
+}
+
 /// Answers with a message that is there.
 pub fn now<M: Message>(call: &Call, message: &M) -> Dispatched {
     Dispatched::Now(Answer::Send(Response::encode(message, call.key, call.version, call.correlation_id)))

@@ -11,7 +11,7 @@ use tokio::time::Instant;
 
 pub use self::throttling::Worked;
 pub(super) use self::throttling::rewrite;
-use super::call::{Call, Dispatched, Service, close, now};
+use super::call::{Call, Dispatched, Service, close, now, unsupported_version};
 use super::login::{self, Login};
 use super::refusals::Refuse;
 use super::table::{Api, Authorization};
@@ -86,6 +86,11 @@ impl Session {
         self.login.as_ref()?.most_bytes()
     }
 
+    /// Returns the client id of the latest request.
+    pub(crate) fn client_id(&self) -> Option<&str> {
+        self.origin.client_id.as_deref()
+    }
+
     /// Takes one frame.
     pub fn dispatch(&mut self, frame: Bytes) -> Dispatched {
         if let Some(login) = &mut self.login
@@ -98,11 +103,21 @@ impl Session {
             Ok(header) => header,
             Err(e) => return close(format!("request header: {e}")),
         };
+        if self.origin.client_id.as_deref().map(str::as_bytes) != header.client_id.as_deref() {
+            let Ok(client_id) = header.client_id.as_deref().map(std::str::from_utf8).transpose() else {
+                return close("request header: the client id is not UTF-8".to_owned());
+            };
+            self.origin = Arc::new(Origin { client_id: client_id.map(str::to_owned), ..(*self.origin).clone() });
+        }
         let face = self.origin.face;
         if face == Face::Controller && header.api_key == PEER_API_KEY {
             let broker = &self.service.broker;
             if !broker.allows(&self.origin, Operation::ClusterAction, ResourceType::Cluster, CLUSTER) {
-                return close(format!("{} may not take part in the metadata quorum", self.origin.principal));
+                return close(format!(
+                    "{} may not take part in the metadata quorum; if it is a controller, add it to super.users on every \
+                     controller, because ACLs can only be created once there is a quorum",
+                    self.origin.principal
+                ));
             }
             return peers::answer(broker, header.correlation_id, input.rest());
         }
@@ -110,12 +125,6 @@ impl Session {
             return close(format!("API key {} is not served", header.api_key));
         };
         self.service.broker.metrics.request(api.key);
-        if self.origin.client_id.as_deref().map(str::as_bytes) != header.client_id.as_deref() {
-            let Ok(client_id) = header.client_id.as_deref().map(std::str::from_utf8).transpose() else {
-                return close("request header: the client id is not UTF-8".to_owned());
-            };
-            self.origin = Arc::new(Origin { client_id: client_id.map(str::to_owned), ..(*self.origin).clone() });
-        }
         if self.service.broker.access.is_on() {
             Origin::names(&mut self.origin, api.key);
         }
@@ -129,7 +138,7 @@ impl Session {
             if api.key == ApiKey::ApiVersions {
                 return now(&Call { version: 0, ..call }, &api_versions::unsupported());
             }
-            return close(format!("version {} of {} is not served", call.version, api.key));
+            return unsupported_version(api.key, call.version);
         }
         if let Some(refuse) = self.denial(api) {
             return refuse(&call, input);

@@ -24,7 +24,7 @@ use smallvec::smallvec;
 use tokio::time::Instant;
 
 use self::exchange::{Exchange, Proof, Refusal, Step};
-use super::call::{Answer, Call, Dispatched, Service, close, now};
+use super::call::{Answer, Call, Dispatched, Service, close, now, unsupported_version};
 use super::response::{Chunk, Response};
 use crate::runtime::audit;
 use crate::runtime::broker::Broker;
@@ -186,8 +186,14 @@ impl Login {
             Ok(header) => header,
             Err(e) => return Some(close(format!("request header: {e}"))),
         };
+        // The log line of the closed connection names the client.
+        let mut reject = |closed: Dispatched| {
+            let client_id = header.client_id.as_deref().map(|id| String::from_utf8_lossy(id).into_owned());
+            Arc::make_mut(origin).client_id = client_id;
+            Some(closed)
+        };
         let Some(key) = ApiKey::from_code(header.api_key) else {
-            return Some(close(format!("API key {} before a login", header.api_key)));
+            return reject(close(format!("API key {} before a login", header.api_key)));
         };
         let version = header.api_version;
         let is_known = key.versions().contains(&version);
@@ -200,10 +206,10 @@ impl Login {
             }
             (ApiKey::SaslHandshake, Stage::Greeting | Stage::Handshake) => {}
             (ApiKey::SaslAuthenticate | ApiKey::SaslHandshake | ApiKey::ApiVersions, Stage::Exchange(..)) => {}
-            _ => return Some(close(format!("{key} before a login"))),
+            _ => return reject(close(format!("{key} before a login"))),
         }
         if !is_known {
-            return Some(close(format!("version {version} of {key} is not served")));
+            return reject(unsupported_version(key, version));
         }
         service.broker.metrics.request(key);
         let call = Call { key, version, correlation_id: header.correlation_id, origin: Arc::clone(origin) };

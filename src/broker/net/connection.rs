@@ -29,6 +29,8 @@ use crate::api::gate::{Session, Worked};
 const MAX_IN_FLIGHT: usize = 64;
 /// Bytes of answers that wait for the client to read them; with more, its requests wait too.
 const MAX_UNSENT: usize = 64 * 1024;
+/// Characters of a client id that are logged. A client may send 32 KiB.
+const MAX_LOGGED_CLIENT_ID: usize = 200;
 
 /// Why a connection ended.
 #[derive(Debug, thiserror::Error)]
@@ -130,7 +132,7 @@ impl<T: Transport> Connection<T> {
     }
 
     /// Serves until the client leaves, breaks the protocol, or the broker stops.
-    pub(super) async fn serve(mut self, mut stop: watch::Receiver<bool>) -> Ended {
+    pub(super) async fn serve(&mut self, mut stop: watch::Receiver<bool>) -> Ended {
         let idle = self.context.limits.max_idle;
         let mut deadline = Instant::now() + idle;
         // Reads move the deadline; the timer follows when it fires, so that a busy connection does not wind it each time.
@@ -293,10 +295,25 @@ impl<T: Transport> Connection<T> {
         Some(Some(memory))
     }
 
+    /// Returns the next whole frame. The error for an oversized one names the setting whose limit applies.
+    fn next_frame(&mut self) -> Result<Option<Bytes>, FrameError> {
+        self.frames.next().map_err(|error| match error {
+            FrameError::Size(len, max) if len > max && max < self.context.limits.max_frame_bytes => {
+                FrameError::SaslSize(len, max)
+            }
+            error => error,
+        })
+    }
+
+    /// Returns the start of the client id of the latest request, for the log.
+    pub(super) fn client_id(&self) -> Option<String> {
+        self.session.client_id().map(|id| id.chars().take(MAX_LOGGED_CLIENT_ID).collect())
+    }
+
     /// Dispatches whole frames while there is room. `false` when it ended for the lack of it.
     fn dispatch(&mut self) -> Result<bool, Ended> {
         while self.has_room() {
-            let Some(frame) = self.parked.take().map_or_else(|| self.frames.next(), |frame| Ok(Some(frame)))? else {
+            let Some(frame) = self.parked.take().map_or_else(|| self.next_frame(), |frame| Ok(Some(frame)))? else {
                 return Ok(true);
             };
             let Some(memory) = self.memory_of(&frame) else {

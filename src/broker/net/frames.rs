@@ -12,6 +12,12 @@ pub(super) enum FrameError {
     /// The length prefix is negative or above `socket.request.max.bytes`.
     #[error("frame of {0} bytes is outside 0..={1} (socket.request.max.bytes)")]
     Size(i32, i32),
+    /// A client that has not authenticated yet announces more than `sasl.server.max.receive.size`.
+    #[error(
+        "frame of {0} bytes before authentication exceeds the limit of {1} bytes; if it is a SASL token, increase \
+         sasl.server.max.receive.size"
+    )]
+    SaslSize(i32, i32),
     /// It begins as a TLS handshake does.
     #[error(
         "the client speaks TLS, and this listener does not: it is for security.protocol=PLAINTEXT or SASL_PLAINTEXT"

@@ -12,7 +12,7 @@ use parking_lot::Mutex;
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::{Semaphore, watch};
 use tokio::time::Instant;
-use tracing::{debug, info, warn};
+use tracing::{debug, warn};
 
 use super::buffers::BufferPool;
 use super::cold_reads::ColdReads;
@@ -23,6 +23,7 @@ use super::refusals::Refusals;
 use super::tls::{KernelStream, KernelTls, Secured, TlsStream, is_about_certificate, reason_of};
 use super::transport::Transport;
 use crate::api::gate::Session;
+use crate::api::log_limit::limited;
 use crate::api::login;
 use crate::runtime::broker::Broker;
 use crate::runtime::metrics::Metrics;
@@ -155,7 +156,7 @@ impl NetContext {
     /// with Kafka (`ConnectionQuotas.waitForConnectionSlot`).
     async fn place(&self, peer: SocketAddr, listener: &str) -> Option<Taken> {
         let of_listener = self.listeners.get(listener);
-        let full = || info!(%peer, listener, "max.connections reached: new connections wait until one ends");
+        let full = || limited!(info, %peer, listener, "max.connections reached: new connections wait until one ends");
         let wait = async |places: &Places| match places.look() {
             Some(place) => Some(place),
             None => {
@@ -316,7 +317,7 @@ impl Listener {
                 }
                 Err(e) => {
                     // Out of descriptors, most likely: accepting at once again would only spin.
-                    warn!(listener = %name, error = %e, "cannot accept a connection");
+                    limited!(warn, listener = %name, error = %e, "cannot accept a connection");
                     tokio::time::sleep(Duration::from_millis(100)).await;
                 }
             }
@@ -340,7 +341,7 @@ impl Door {
         let place = match self.context.admit(peer.ip(), &self.name, taken) {
             Ok(place) => place,
             Err(reason) => {
-                info!(%peer, listener = %self.name, reason, "connection refused");
+                limited!(info, %peer, listener = %self.name, reason, "connection refused");
                 return;
             }
         };
@@ -360,7 +361,9 @@ impl Door {
                     Some(kernel) => match KernelStream::take(connection, kernel) {
                         Ok(Ok(stream)) => return door.serve(stream, peer, principal, came).await,
                         Ok(Err(connection)) => connection,
-                        Err(error) => return warn!(%peer, %error, "the kernel did not take the keys of a connection"),
+                        Err(error) => {
+                            return limited!(warn, %peer, %error, "the kernel did not take the keys of a connection");
+                        }
                     },
                     None => connection,
                 };
@@ -372,13 +375,16 @@ impl Door {
     /// Serves a client until it leaves.
     async fn serve<T: Transport>(&self, stream: T, peer: SocketAddr, principal: Principal, came: Instant) {
         let session = Session::new(Arc::clone(&self.broker), Arc::clone(&self.name), peer, principal).since(came);
-        let connection = Connection::new(stream, Arc::clone(&self.context), session);
+        let mut connection = Connection::new(stream, Arc::clone(&self.context), session);
         let ended = connection.serve(self.stop.clone()).await;
-        let line = if ended.is_notable() { self.breaches.lock().note(Instant::now()) } else { None };
+        let client_id = connection.client_id();
+        drop(connection);
+        let cause = || (peer.ip(), &client_id, ended.to_string());
+        let line = if ended.is_notable() { self.breaches.lock().note_once(cause(), Instant::now()) } else { None };
         match line {
-            Some(0) => warn!(%peer, reason = %ended, "connection closed"),
-            Some(untold) => warn!(%peer, reason = %ended, untold, "connection closed"),
-            None => debug!(%peer, reason = %ended, "connection closed"),
+            Some(0) => warn!(%peer, client_id, reason = %ended, "connection closed"),
+            Some(untold) => warn!(%peer, client_id, reason = %ended, untold, "connection closed"),
+            None => debug!(%peer, client_id, reason = %ended, "connection closed"),
         }
     }
 

@@ -125,6 +125,9 @@ impl Bounds {
                 _ if self.is_super_user => (None, "super.users names him"),
                 Verdict::Allowed(entry) => (Some(entry.clone()), "an entry allows it"),
                 Verdict::Denied(entry) => (Some(entry.clone()), "an entry denies it"),
+                Verdict::NotAllowed | Verdict::NoEntry if !is_allowed && operation == Operation::ClusterAction => {
+                    (None, "no ACL allows it; if this principal is a broker or controller, add it to super.users")
+                }
                 Verdict::NotAllowed => (None, "no entry allows it"),
                 Verdict::NoEntry if is_allowed => {
                     (None, "no entry is about it, and allow.everyone.if.no.acl.found=true")

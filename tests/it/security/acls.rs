@@ -3,6 +3,7 @@
 mod clients;
 mod line;
 mod matrix;
+mod nodes;
 mod probes;
 mod rules;
 mod under_change;

@@ -147,3 +147,42 @@ fn a_password_in_the_wrong_place_is_nobody_s_name() {
     let hidden = ["typed-password".to_owned(), base64_encode(b"typed-password")];
     assert!(!texts.iter().any(|text| hidden.iter().any(|hidden| text.contains(hidden))), "{texts:?}");
 }
+
+#[test]
+fn an_oversized_sasl_token_is_logged_with_the_setting_that_limits_it() {
+    let node = Guarded::start(&["sasl.server.max.receive.size=1000"], &[]);
+    let mut client = Wire::to(node.sasl);
+    client.handshake("PLAIN", 1);
+    client.say(&[0; 2000]);
+    assert!(client.hear().is_none());
+    assert!(wait_until(|| node.log().contains("frame of 2000 bytes")));
+    let log = node.log();
+    let line = log.lines().find(|line| line.contains("frame of 2000 bytes")).unwrap();
+    assert!(line.contains("sasl.server.max.receive.size") && !line.contains("socket.request.max.bytes"), "{line}");
+}
+
+#[test]
+fn an_unsupported_request_is_logged_once_for_each_client_with_its_client_id() {
+    let node = Guarded::start(&[], &[]);
+    let send = |port: u16, key: i16, client_id: &str| {
+        let mut client = Wire::to(port);
+        let length = u16::try_from(client_id.len()).unwrap().to_be_bytes();
+        client.say(&[&key.to_be_bytes()[..], &[0, 0, 0, 0, 0, 1], &length, client_id.as_bytes()].concat());
+        assert!(client.hear().is_none());
+    };
+    let list_offsets = ApiKey::ListOffsets.code();
+    (0..30).for_each(|_| send(node.plain, list_offsets, "old-app"));
+    send(node.plain, list_offsets, "other-app");
+    send(node.plain, 999, "unknown-api");
+    send(node.sasl, list_offsets, "no-sasl");
+    for (client_id, reason) in [
+        ("other-app", "version 0 of ListOffsets is not served"),
+        ("unknown-api", "API key 999 is not served"),
+        ("no-sasl", "ListOffsets before a login"),
+        ("old-app", "version 0 of ListOffsets is not served"),
+    ] {
+        let lines = || node.log().lines().filter(|line| line.contains(client_id) && line.contains(reason)).count();
+        assert!(wait_until(|| lines() > 0), "{client_id}");
+        assert_eq!(lines(), 1, "{client_id}");
+    }
+}
