@@ -17,7 +17,7 @@ use arc_swap::ArcSwap;
 use parking_lot::Mutex;
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
-use tracing::info;
+use tracing::{info, warn};
 
 use self::authorizer::refuse_unserved;
 use self::certificates::Certificates;
@@ -132,6 +132,9 @@ impl Server {
         // It may lie apart from the others.
         logbus_log::files::make_room_to_start(&metadata_dir);
         refuse_unserved(&config)?;
+        for warning in config.security_warnings() {
+            warn!("{warning}");
+        }
         let mut certificates = Certificates::open(&config)?;
         let audit = Audit::begin(&config).map_err(StartError::Unsupported)?;
         let (controller_sockets, sockets) = bind(&config).await?;

@@ -56,6 +56,7 @@ impl Connect {
             note::remarks(&format!("profile {name}"), &profile);
             properties = properties.over(&profile);
         }
+        let properties = properties.resolved()?;
         let known = properties.get("bootstrap.servers").map(str::to_owned);
         let list = self.bootstrap.clone().or(known).or_else(|| variable("LOGBUS_BOOTSTRAP_SERVER"));
         let list = list.unwrap_or_else(|| DEFAULT_BOOTSTRAP.into());

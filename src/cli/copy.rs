@@ -219,6 +219,7 @@ impl Common {
                 (config, Properties::default())
             }
             (list, Some(own)) => {
+                let own = own.resolved()?;
                 let list = list.as_deref().or(own.get("bootstrap.servers")).ok_or_else(|| {
                     CliError::usage("--to-command-config names no bootstrap.servers: add --to-bootstrap-server")
                 })?;

@@ -7,6 +7,7 @@ use tokio::io::DuplexStream;
 
 use super::silence::{LONGEST_PATIENCE, PATIENCE};
 use super::{ClientError, Guard, Properties, Result, Security, Work};
+use logbus_config::is_provider_setting;
 
 /// Settings that lie under those of every client of this process: a profile's, for tools that know of none.
 static BASE: OnceLock<Properties> = OnceLock::new();
@@ -14,6 +15,17 @@ static BASE: OnceLock<Properties> = OnceLock::new();
 /// Lays settings under those of every client that this process makes from now on. Counts once.
 pub fn set_base(properties: Properties) {
     let _ = BASE.set(properties);
+}
+
+/// Returns the settings that a client is created from: `properties` over the base settings, with placeholders resolved.
+fn effective(properties: &Properties) -> Result<Properties> {
+    BASE.get().map_or_else(|| properties.resolved(), |base| properties.over(base).resolved())
+}
+
+/// Resolves the placeholders of `properties` alone, with the providers of the base settings as well as their own.
+pub(crate) fn resolve_own(properties: &Properties) -> Result<Properties> {
+    let providers = BASE.get().into_iter().flat_map(Properties::iter).filter(|(key, _)| is_provider_setting(key));
+    properties.over(&providers.map(|(key, value)| (key.to_owned(), value.to_owned())).collect()).resolved()
 }
 
 /// How to reach a cluster.
@@ -99,8 +111,7 @@ impl ClientConfig {
     /// [`ClientError::Config`] for an address without port or a value that is not of its type,
     /// [`ClientError::Security`] for stores and logins that cannot be used.
     pub fn from_properties(bootstrap: Option<&str>, properties: &Properties) -> Result<ClientConfig> {
-        let layered = BASE.get().map(|base| properties.over(base));
-        let properties = layered.as_ref().unwrap_or(properties);
+        let properties = &effective(properties)?;
         let list = bootstrap
             .or_else(|| properties.get("bootstrap.servers"))
             .ok_or_else(|| ClientError::Config("no bootstrap server is given".into()))?;

@@ -1,6 +1,7 @@
 //! The settings that Java's clients know, to tell a misspelt one from a plug-in's own.
 
 use super::{Guard, Properties};
+use logbus_config::is_provider_setting;
 use logbus_config::table::nearest_of;
 
 /// Every name of `AdminClientConfig`, `ProducerConfig` and `ConsumerConfig` of Apache Kafka 4.4.
@@ -57,7 +58,8 @@ impl Properties {
     /// What the settings of a file say that was hardly meant: a line for each name that no client knows, with the known
     /// one that is nearest, and for each value whose letters Java reads as others.
     pub fn remarks(&self) -> Vec<String> {
-        let unknown = self.iter().filter(|(name, _)| !NAMES.contains(name) && !MORE.contains(name));
+        let unknown =
+            self.iter().filter(|(name, _)| !NAMES.contains(name) && !MORE.contains(name) && !is_provider_setting(name));
         let remark = |(name, _): (&str, &str)| match nearest_of(name, NAMES.iter().copied()) {
             Some(nearest) => format!("unknown setting {name}: did you mean {nearest}?"),
             None => format!("unknown setting {name}: it has no effect"),

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, HashMap};
 use std::fmt;
 use std::sync::Arc;
 
+use self::placeholders::Layer;
 use self::problems::warning;
 pub use self::problems::{ConfigError, Warning};
 use super::listener::{Listener, SecurityProtocol};
@@ -13,8 +14,10 @@ use super::table;
 use super::value::Value;
 use logbus_model::Properties;
 
+mod exposure;
 mod getters;
 mod listeners;
+mod placeholders;
 mod problems;
 
 /// What a node does in its cluster.
@@ -49,15 +52,15 @@ pub struct BrokerConfig {
 impl fmt::Debug for BrokerConfig {
     /// Names only: values may be secrets.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_tuple("BrokerConfig").field(&self.inner.file.keys()).finish()
+        f.debug_tuple("BrokerConfig").field(&self.inner.file.values.keys()).finish()
     }
 }
 
 struct Inner {
     /// Where each value comes from, best first: this broker's dynamic settings, the cluster's, the file's.
-    dynamic_broker: BTreeMap<String, String>,
-    dynamic_cluster: BTreeMap<String, String>,
-    file: BTreeMap<String, String>,
+    dynamic_broker: Layer,
+    dynamic_cluster: Layer,
+    file: Layer,
     values: HashMap<&'static str, Value>,
     listeners: Vec<Listener>,
     advertised: Vec<Listener>,
@@ -77,7 +80,7 @@ impl BrokerConfig {
     /// Checks the settings of a file, overrides already set in it.
     ///
     /// A file with `process.roles` is Kafka's own and gets Kafka's defaults, but for `log.dirs`: never `/tmp`. One
-    /// without is laid over the standalone layer.
+    /// without is laid over the standalone layer. Placeholders are resolved with the config providers that the file declares.
     ///
     /// # Errors
     /// The first setting that cannot be.
@@ -95,7 +98,9 @@ impl BrokerConfig {
             }
         }
         let warnings = properties.iter().filter_map(|(name, _)| warning(name)).collect();
-        Ok((BrokerConfig::resolve(file, BTreeMap::new(), BTreeMap::new())?, warnings))
+        let file = Layer::of_file(file)?;
+        let config = BrokerConfig::resolve(file.clone(), Layer::default(), Layer::default());
+        Ok((config.map_err(|error| file.hide_value(error))?, warnings))
     }
 
     /// These settings with the dynamic ones of the metadata log over them: the cluster's default, then this broker's.
@@ -109,21 +114,27 @@ impl BrokerConfig {
         broker: impl IntoIterator<Item = (&'a str, &'a str)>,
     ) -> Result<BrokerConfig, ConfigError> {
         let own = |(name, value): (&str, &str)| (name.to_owned(), value.to_owned());
-        BrokerConfig::resolve(
-            self.inner.file.clone(),
-            cluster.into_iter().map(own).collect(),
-            broker.into_iter().map(own).collect(),
-        )
+        let file = &self.inner.file;
+        let cluster = Layer::dynamic(cluster.into_iter().map(own).collect(), file)?;
+        let broker = Layer::dynamic(broker.into_iter().map(own).collect(), file)?;
+        let error = match BrokerConfig::resolve(file.clone(), cluster.clone(), broker.clone()) {
+            Ok(config) => return Ok(config),
+            Err(error) => error,
+        };
+        let resolved: Vec<&str> = cluster.resolved_names().chain(broker.resolved_names()).collect();
+        if resolved.is_empty() {
+            return Err(error);
+        }
+        // The error may quote a resolved value, so only an error of the other settings is reported as it is.
+        BrokerConfig::resolve(file.clone(), cluster.literals(), broker.literals())?;
+        Err(ConfigError::Conflict(format!("a placeholder resolves to an invalid value in: {}", resolved.join(", "))))
     }
 
-    fn resolve(
-        file: BTreeMap<String, String>,
-        dynamic_cluster: BTreeMap<String, String>,
-        dynamic_broker: BTreeMap<String, String>,
-    ) -> Result<BrokerConfig, ConfigError> {
+    fn resolve(file: Layer, dynamic_cluster: Layer, dynamic_broker: Layer) -> Result<BrokerConfig, ConfigError> {
         let mut values = HashMap::new();
         for setting in table::all(Scope::Broker) {
-            let text = [&dynamic_broker, &dynamic_cluster, &file].into_iter().find_map(|layer| layer.get(setting.name));
+            let text =
+                [&dynamic_broker, &dynamic_cluster, &file].into_iter().find_map(|layer| layer.values.get(setting.name));
             if let Some(text) = text.map(String::as_str).or(setting.default) {
                 values.insert(setting.name, Value::parse(setting, text)?);
             }
@@ -148,6 +159,7 @@ impl BrokerConfig {
     /// Relations between settings that would make a broker fail later: Kafka's, and two that it only warns of.
     fn check(&self) -> Result<(), ConfigError> {
         relations::check(self)?;
+        self.check_controller_listeners()?;
         for (smaller, larger) in [
             ("broker.heartbeat.interval.ms", "broker.session.timeout.ms"),
             ("group.min.session.timeout.ms", "group.max.session.timeout.ms"),
@@ -173,7 +185,7 @@ impl BrokerConfig {
     /// A setting of any name as the file gives it, those of the table and those of plugins alike.
     pub fn raw(&self, name: &str) -> Option<&str> {
         let layers = [&self.inner.dynamic_broker, &self.inner.dynamic_cluster, &self.inner.file];
-        layers.into_iter().find_map(|layer| layer.get(name)).map(String::as_str)
+        layers.into_iter().find_map(|layer| layer.values.get(name)).map(String::as_str)
     }
 
     /// A setting as it holds for a listener: `listener.name.NAME.SETTING` goes before the setting itself. `None` where nobody
@@ -193,9 +205,9 @@ impl BrokerConfig {
     pub(super) fn layer(&self, source: super::describe::Source) -> &BTreeMap<String, String> {
         use super::describe::Source;
         match source {
-            Source::DynamicBroker => &self.inner.dynamic_broker,
-            Source::DynamicDefaultBroker => &self.inner.dynamic_cluster,
-            _ => &self.inner.file,
+            Source::DynamicBroker => &self.inner.dynamic_broker.values,
+            Source::DynamicDefaultBroker => &self.inner.dynamic_cluster.values,
+            _ => &self.inner.file.values,
         }
     }
 }
@@ -213,7 +225,7 @@ impl Inner {
                 // Both names are described as set, as Kafka does.
                 for name in ["node.id", "broker.id"] {
                     self.values.insert(name, Value::Int(id));
-                    self.file.insert(name.to_owned(), id.to_string());
+                    self.file.values.insert(name.to_owned(), id.to_string());
                 }
                 Ok(())
             }

@@ -1,6 +1,7 @@
 //! The answers of DescribeConfigs: every setting with its value and where the value comes from.
 
 use super::broker::BrokerConfig;
+use super::providers::has_placeholder;
 use super::setting::{Scope, Setting, Type};
 use super::table;
 use super::topic::inherited;
@@ -131,6 +132,7 @@ fn broker_entry(broker: &BrokerConfig, name: &str, for_all: bool) -> ConfigEntry
     }
     let source = synonyms.first().map_or(Source::Default, |synonym| synonym.source);
     let value = match broker.value(name) {
+        _ if broker.dynamic_template(source, name).is_some() => broker.dynamic_template(source, name).cloned(),
         _ if for_all => broker.layer(Source::DynamicDefaultBroker).get(name).cloned(),
         Some(value) => Some(value.to_java()),
         None => broker.raw(name).map(str::to_owned),
@@ -169,9 +171,10 @@ fn describe_owned(
                 synonyms.insert(0, Synonym { name, value: value.clone(), source: own_source });
             }
             let source = synonyms.first().map_or(Source::Default, |synonym| synonym.source);
+            let placeholder = synonyms.first().and_then(|best| best.value.clone()).filter(|text| has_placeholder(text));
             ConfigEntry {
                 name: setting.name.to_owned(),
-                value: set.unwrap_or_else(|| inherited(setting).map(|value| value.to_java())),
+                value: set.unwrap_or_else(|| placeholder.or_else(|| inherited(setting).map(|value| value.to_java()))),
                 source,
                 is_sensitive: setting.is_sensitive(),
                 is_default: source == Source::Default,
@@ -192,6 +195,8 @@ fn synonyms_of_broker(broker: &BrokerConfig, name: &str) -> Vec<Synonym> {
     for source in [Source::DynamicBroker, Source::DynamicDefaultBroker, Source::StaticBroker] {
         for name in &names {
             if let Some(value) = broker.layer(source).get(name) {
+                // What a dynamic placeholder resolves to is never shown: it could name any secret of the broker.
+                let value = broker.dynamic_template(source, name).unwrap_or(value);
                 synonyms.push(Synonym { name: name.clone(), value: Some(value.clone()), source });
             }
         }

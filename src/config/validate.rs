@@ -226,8 +226,10 @@ pub fn validate_broker_config(name: &str, value: &str, for_all: bool) -> Result<
         }
         _ => {}
     }
-    match (name, Value::parse(setting, value)?) {
-        ("max.connections", Value::Int(0)) => Err(ConfigRefusal::NoConnections),
+    // A value with a placeholder is validated when the broker resolves it.
+    let parsed = if crate::has_placeholder(value) { None } else { Some(Value::parse(setting, value)?) };
+    match (name, parsed) {
+        ("max.connections", Some(Value::Int(0))) => Err(ConfigRefusal::NoConnections),
         ("listeners" | "listener.security.protocol.map", _) => Err(ConfigRefusal::Listeners),
         _ => Ok(()),
     }

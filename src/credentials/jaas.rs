@@ -69,10 +69,44 @@ pub fn parse_file(text: &str) -> Result<BTreeMap<String, Vec<LoginModule>>, Stri
     Ok(sections)
 }
 
-/// The file that options for Java name, as `KAFKA_OPTS` has them; the last one counts.
+/// Returns the path of the JAAS file in Java options such as `KAFKA_OPTS`; the last one applies. Java also accepts `==PATH`
+/// and a `file:` URL.
 pub fn file_of(options: &str) -> Option<&str> {
-    let path = options.split_whitespace().rev().find_map(|word| word.strip_prefix(FILE_OPTION))?;
-    Some(path.trim_matches(['"', '\'']))
+    const QUOTES: [char; 2] = ['"', '\''];
+    let value =
+        options.split_whitespace().rev().find_map(|word| word.trim_matches(QUOTES).strip_prefix(FILE_OPTION))?;
+    let value = value.trim_start_matches(QUOTES);
+    let value = value.strip_prefix('=').unwrap_or(value).trim_start_matches(QUOTES);
+    Some(["file://localhost", "file://", "file:"].iter().find_map(|url| value.strip_prefix(url)).unwrap_or(value))
+}
+
+/// Expands `${system.property}` and `${/}` in a value of a JAAS file, as Java does. `${{…}}` and an unclosed `${` are kept.
+///
+/// # Errors
+/// The system property that is undefined, or that would leave the value empty.
+pub fn expand(value: &str, property: impl Fn(&str) -> Option<String>) -> Result<String, String> {
+    let (mut expanded, mut rest) = (String::new(), value);
+    while let Some((before, after)) = rest.split_once("${") {
+        expanded.push_str(before);
+        rest = &rest[before.len()..];
+        if after.starts_with('{') {
+            let end = rest.find("}}").map_or(rest.len(), |at| at + 2);
+            expanded.push_str(&rest[..end]);
+            rest = &rest[end..];
+            continue;
+        }
+        let Some((name, after)) = after.split_once('}') else { break };
+        let found = if name == "/" { Some("/".to_owned()) } else { property(name) };
+        let undefined = || format!("the system property {name} is not set; add -D{name}=VALUE to KAFKA_OPTS");
+        expanded.push_str(&found.ok_or_else(undefined)?);
+        rest = after;
+    }
+    expanded.push_str(rest);
+    if expanded.is_empty() && !value.is_empty() {
+        Err(format!("{value} expands to an empty value"))
+    } else {
+        Ok(expanded)
+    }
 }
 
 fn module(tokens: &[Token], at: &mut usize) -> Result<LoginModule, String> {
@@ -214,6 +248,23 @@ mod tests {
         let name = "-Djava.security.auth.login.config";
         assert_eq!(file_of(&format!("-Xmx1g {name}=/a {name}='/b' -x")), Some("/b"));
         assert_eq!(file_of("-Xmx1g"), None);
+        for value in ["==/a/b", "=file:/a/b", "==file:///a/b", "==\"/a/b\"", "=file://localhost/a/b"] {
+            assert_eq!(file_of(&format!("{name}{value}")), Some("/a/b"), "{value}");
+            assert_eq!(file_of(&format!("'{name}{value}'")), Some("/a/b"), "{value}");
+        }
+    }
+
+    #[test]
+    fn system_properties_are_expanded_once_and_must_be_defined() {
+        let properties = BTreeMap::from([("a.b", "${c}"), ("empty", "")]);
+        let expand = |value| expand(value, |name| properties.get(name).map(|&value| value.to_owned()));
+        for (value, expected) in
+            [("x${a.b}${/}y", "x${c}/y"), ("${{a.b}}${empty}", "${{a.b}}"), ("$a${b", "$a${b"), ("", "")]
+        {
+            assert_eq!(expand(value).as_deref(), Ok(expected));
+        }
+        assert!(expand("${c}").unwrap_err().contains("-Dc=VALUE"));
+        assert!(expand("${empty}").is_err());
     }
 
     #[test]

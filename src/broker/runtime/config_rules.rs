@@ -6,8 +6,8 @@ use std::sync::Arc;
 use parking_lot::Mutex;
 
 use logbus_config::{
-    BrokerConfig, ConfigError, ConfigRefusal, Scope, Type, describe, table, validate_broker_config,
-    validate_client_metrics_config, validate_group_configs, validate_topic_configs,
+    BrokerConfig, ConfigError, ConfigRefusal, Role, Scope, Type, describe, has_placeholder, is_provider_setting, table,
+    validate_broker_config, validate_client_metrics_config, validate_group_configs, validate_topic_configs,
 };
 use logbus_model::{BrokerId, ErrorCode};
 use logbus_state::controller::{ConfigRules, Refusal};
@@ -80,6 +80,9 @@ fn fitting(config: &BrokerConfig, settings: [Settings; 2]) -> ([Settings; 2], Ve
     }
     let (mut kept, mut dropped) = (<[Settings; 2]>::default(), Vec::new());
     for (layer, settings) in settings.into_iter().enumerate() {
+        // Providers come before the values that use them.
+        let mut settings = Vec::from_iter(settings);
+        settings.sort_by_key(|(name, _)| !is_provider_setting(name));
         for (name, value) in settings {
             kept[layer].insert(name.clone(), value);
             if let Err(why) = lay(config, &kept) {
@@ -136,12 +139,23 @@ fn check_broker(
     values: &Settings,
 ) -> Result<(), Refusal> {
     let before = set_on(image, resource);
-    let (known, new): (Settings, Settings) =
-        values.clone().into_iter().partition(|(name, value)| before.get(name) == Some(value));
+    // Other providers may resolve an unchanged placeholder differently, or not at all.
+    let providers_changed = before
+        .keys()
+        .chain(values.keys())
+        .any(|name| is_provider_setting(name) && before.get(name) != values.get(name));
+    let is_known = |(name, value): &(String, String)| {
+        before.get(name) == Some(value) && !(providers_changed && has_placeholder(value))
+    };
+    let (known, mut new): (Settings, Settings) = values.clone().into_iter().partition(is_known);
     let for_all = resource.name.is_empty();
     pairs(&new)
         .try_for_each(|(name, value)| validate_broker_config(name, value, for_all))
         .map_err(|why| refusal(ConfigKind::Broker, &why))?;
+    // A dedicated controller need not have the files and variables of the brokers.
+    if for_all && !config.has_role(Role::Broker) {
+        new.retain(|_, value| !has_placeholder(value));
+    }
     // Only the node itself knows the file below its own settings; it has checked them when it was asked.
     if new.is_empty() || !(for_all || *resource == ConfigResource::broker(node)) {
         return Ok(());
@@ -306,5 +320,33 @@ mod tests {
         let next = |more| settings(&[("log.retention.ms", "0"), ("min.insync.replicas", "2"), more]);
         assert_eq!(rules.validate(&image, &all, &next(("message.max.bytes", "5000"))), Ok(()));
         assert!(rules.validate(&image, &all, &next(("log.roll.ms", "0"))).is_err());
+    }
+
+    #[test]
+    fn a_dynamic_placeholder_is_accepted_only_while_it_can_be_resolved() {
+        let directory = tempfile::tempdir().unwrap();
+        std::fs::write(directory.path().join("threads"), "4").unwrap();
+        let placeholder = format!("${{dir:{}:threads}}", directory.path().display());
+        let set = [
+            ("background.threads", placeholder.as_str()),
+            ("config.providers", "dir"),
+            ("config.providers.dir.class", "org.apache.kafka.common.config.provider.DirectoryConfigProvider"),
+        ];
+        let (all, empty) = (ConfigResource::all_brokers(), MetadataImage::default());
+        let rules = TableRules::new(BrokerConfig::standalone());
+        assert_eq!(rules.validate(&empty, &all, &settings(&set)), Ok(()));
+        let mut stored = set.map(|(name, value)| (all.clone(), name, value)).to_vec();
+        for image in [&empty, &image(&stored)] {
+            let refusal = rules.validate(image, &all, &settings(&set[..1])).unwrap_err();
+            assert!(refusal.text().starts_with("cannot resolve ${dir:"), "{}", refusal.text());
+        }
+
+        stored.push((all.clone(), "log.cleaner.threads", "${dir:/nowhere:threads}"));
+        let (config, dropped) = in_force(&BrokerConfig::standalone(), &image(&stored), BrokerId(1));
+        assert_eq!((config.raw("background.threads"), config.log_cleaner_threads(), dropped.len()), (Some("4"), 1, 1));
+
+        let controller = Properties::parse_str("process.roles=controller\nlisteners=CONTROLLER://:9093");
+        let controller = TableRules::new(BrokerConfig::from_properties(&controller).unwrap().0);
+        assert_eq!(controller.validate(&empty, &all, &settings(&set[..1])), Ok(()));
     }
 }

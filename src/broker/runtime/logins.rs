@@ -63,7 +63,11 @@ impl Logins {
         let listeners = config.listeners().iter().chain(config.admin_own_listener());
         for name in listeners.filter(|listener| asks(listener.protocol)).map(|listener| &listener.name) {
             let checker = token_checker(config, name).await?;
-            rules.insert(name.clone(), Arc::new(Rules::of(config, name, checker.as_ref())?));
+            let of_listener = Rules::of(config, name, checker.as_ref())?;
+            if of_listener.accepts_unsigned_tokens() {
+                warn_of_unsigned_tokens(name);
+            }
+            rules.insert(name.clone(), Arc::new(of_listener));
             checkers.extend(checker.map(|checker| (name.clone(), checker)));
         }
         Ok(Logins {
@@ -85,9 +89,12 @@ impl Logins {
         let again = |(listener, old): (&String, &Arc<Rules>)| {
             let rules =
                 Rules::of(in_force, listener, self.checkers.get(listener)).map(Arc::new).unwrap_or_else(|why| {
-                    tracing::warn!("{why}; what held before goes on to hold");
+                    tracing::warn!("{}; the previous settings stay in effect", in_force.redact("sasl.", why));
                     Arc::clone(old)
                 });
+            if rules.accepts_unsigned_tokens() && !old.accepts_unsigned_tokens() {
+                warn_of_unsigned_tokens(listener);
+            }
             (listener.clone(), rules)
         };
         let rules: BTreeMap<String, Arc<Rules>> = made.rules.iter().map(again).collect();
@@ -135,4 +142,11 @@ impl Logins {
         let secret = [cluster_id, self.token_secret.as_deref().unwrap_or_default()].concat();
         ScramCredential::made_up(mechanism, secret.as_bytes(), name, like)
     }
+}
+
+fn warn_of_unsigned_tokens(listener: &str) {
+    tracing::warn!(
+        "INSECURE: listener {listener} accepts unsigned OAUTHBEARER tokens, so any client can authenticate as any user, \
+         including super users; set sasl.oauthbearer.jwks.endpoint.url to verify signatures"
+    );
 }

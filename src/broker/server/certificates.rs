@@ -127,6 +127,7 @@ impl Certificates {
             let listener = toward.listener(config);
             let is_behind = self.listeners.iter().any(|kept| kept.is_behind && kept.listener.name == listener);
             if !is_behind && let Err(error) = toward.renew(&properties) {
+                let error = config.redact("ssl.", error);
                 warn!(%error, "the new TLS settings cannot be used for connections to other {toward}, and the old ones stay in force");
             }
             (*before, *known) = (properties, stamps);

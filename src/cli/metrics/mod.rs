@@ -63,7 +63,8 @@ struct Admin {
 
 impl Admin {
     fn ask(&self) -> Result<Vec<Family>, CliError> {
-        let settings = self.command_config.as_deref().map(connect::properties_in).transpose()?.unwrap_or_default();
+        let settings =
+            self.command_config.as_deref().map(connect::properties_in).transpose()?.unwrap_or_default().resolved()?;
         Ok(block_on(metrics::get(&self.admin, &settings, self.timeout))??)
     }
 }

@@ -107,6 +107,7 @@ impl ConsumerConfig {
     /// # Errors
     /// [`ClientError::Config`] for a value that is not of its type, or has no meaning in the protocol of the group.
     pub fn from_properties(properties: &Properties) -> Result<ConsumerConfig> {
+        let properties = &crate::config::resolve_own(properties)?;
         let mut config = ConsumerConfig::default();
         config.group = properties.get("group.id").filter(|id| !id.is_empty()).map(str::to_owned);
         config.instance_id = properties.get("group.instance.id").filter(|id| !id.is_empty()).map(str::to_owned);

@@ -70,6 +70,7 @@ impl ProducerConfig {
     /// # Errors
     /// [`ClientError::Config`] for a value that is not of its type, or idempotence asked for where it cannot be.
     pub fn from_properties(properties: &Properties) -> Result<ProducerConfig> {
+        let properties = &crate::config::resolve_own(properties)?;
         let mut config = ProducerConfig::default();
         if let Some(acks) = properties.get("acks") {
             config.acks = match acks {

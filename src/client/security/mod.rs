@@ -12,6 +12,7 @@ mod tls;
 
 use std::sync::Arc;
 
+pub use jaas::JaasFile;
 pub use logbus_credentials::{Certificate, moment};
 pub use peer::Shown;
 pub use probe::{is_tls_record, speaks_plain};

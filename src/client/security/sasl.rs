@@ -12,11 +12,10 @@ use std::time::Duration;
 
 use bytes::Bytes;
 
-use super::jaas::{self, LoginModule};
+use super::jaas::{self, JaasFile, LoginModule};
 use super::oauth::{self, Tokens};
 use super::tls::host_of;
-use crate::text_file::reason;
-use crate::{ClientError, Properties, Result, read_text};
+use crate::{ClientError, Properties, Result};
 use logbus_credentials::oauth::{Bearer, TokenChecker};
 use logbus_credentials::{Scram, aws as aws_credentials};
 use logbus_model::{ErrorCode, ScramMechanism, base64_encode};
@@ -25,6 +24,7 @@ use logbus_wire::messages::sasl_handshake::SaslHandshakeRequest;
 use logbus_wire::schema::Request;
 
 pub(super) use aws::AwsLogin;
+pub(super) use logbus_config::system_property as java_property;
 
 /// Why a broker does not know who we are.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -261,40 +261,19 @@ fn login_module(properties: &Properties) -> Result<LoginModule> {
         }
         return Ok(modules.remove(0));
     }
-    let Some(path) = java_property("java.security.auth.login.config") else {
-        return Err(wrong(
-            "Could not find a 'KafkaClient' entry in the JAAS configuration. System property \
-             'java.security.auth.login.config' is not set"
-                .into(),
-        ));
-    };
-    module_of_file(&path)
+    module_of_file(JaasFile::load().map_err(wrong)?)
 }
 
-/// A system property of Java, as `KAFKA_OPTS` gives it to Kafka's tools. The last one counts.
-pub(super) fn java_property(name: &str) -> Option<String> {
-    property_in(&std::env::var("KAFKA_OPTS").unwrap_or_default(), name)
-}
-
-fn property_in(options: &str, name: &str) -> Option<String> {
-    let value = options
-        .split_whitespace()
-        .rev()
-        .find_map(|word| word.trim_matches(['"', '\'']).strip_prefix("-D")?.strip_prefix(name)?.strip_prefix('='));
-    value.map(|value| value.trim_matches(['"', '\'']).to_owned())
-}
-
-fn module_of_file(path: &str) -> Result<LoginModule> {
+fn module_of_file(file: Option<JaasFile>) -> Result<LoginModule> {
     let wrong = |text: String| ClientError::Security(text);
-    let text = read_text(path).map_err(|error| wrong(format!("cannot read {path}: {}", reason(&error))))?;
-    let mut sections = jaas::parse_file(&text).map_err(|error| wrong(format!("{path} cannot be read: {error}")))?;
-    let modules = sections.remove("KafkaClient").unwrap_or_default();
-    modules.into_iter().next().ok_or_else(|| {
+    let missing = |path: &str| {
         wrong(format!(
             "Could not find a 'KafkaClient' entry in the JAAS configuration. System property \
              'java.security.auth.login.config' is {path}"
         ))
-    })
+    };
+    let file = file.ok_or_else(|| missing("not set"))?;
+    file.modules(&["KafkaClient"]).map_err(wrong)?.into_iter().next().ok_or_else(|| missing(file.path()))
 }
 
 #[cfg(test)]
@@ -326,20 +305,12 @@ mod tests {
     }
 
     #[test]
-    fn system_properties_are_read_as_the_shell_hands_them_over() {
-        let options = "-Xmx1g -Da.b=1 '-Da.b=2' -Dc=\"d\" -Da.bc=3";
-        assert_eq!(property_in(options, "a.b").as_deref(), Some("2"));
-        assert_eq!(property_in(options, "c").as_deref(), Some("d"));
-        assert_eq!(property_in(options, "a"), None);
-    }
-
-    #[test]
     fn the_section_kafka_client_of_a_file_is_taken() {
         let file = tempfile::NamedTempFile::new().unwrap();
         let path = file.path().to_str().unwrap();
         std::fs::write(path, "KafkaServer { A required; };\nKafkaClient { B required username=u; };").unwrap();
-        assert_eq!(module_of_file(path).unwrap().option("username"), Some("u"));
+        assert_eq!(module_of_file(JaasFile::read(path).ok()).unwrap().option("username"), Some("u"));
         std::fs::write(path, "KafkaServer { A required; };").unwrap();
-        assert!(module_of_file(path).unwrap_err().to_string().contains("'KafkaClient'"));
+        assert!(module_of_file(JaasFile::read(path).ok()).unwrap_err().to_string().contains("'KafkaClient'"));
     }
 }

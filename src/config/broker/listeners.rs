@@ -87,8 +87,8 @@ impl Inner {
         };
         let mut protocols = listener::parse_protocol_map(&text("listener.security.protocol.map"))?;
         let controllers = list("controller.listener.names");
-        // As KRaft does: with the map left alone, controllers' listeners speak plaintext.
-        if !self.file.contains_key("listener.security.protocol.map") {
+        // Without the map, controller listeners default to PLAINTEXT. `check_controller_listeners` limits where that is allowed.
+        if !self.file.values.contains_key("listener.security.protocol.map") {
             for name in controllers.iter().map(|name| name.to_ascii_uppercase()) {
                 if !protocols.iter().any(|(known, _)| *known == name) {
                     protocols.push((name, SecurityProtocol::Plaintext));

@@ -111,14 +111,25 @@ const REMOVED: &[&str] = &[
     "group.coordinator.new.enable",
 ];
 
+/// Strips the SASL mechanism from the settings that may be given for one mechanism.
+fn without_mechanism(name: &str) -> &str {
+    let Some((mechanism, setting)) = name.split_once('.') else { return name };
+    let is_per_mechanism = match mechanism {
+        "oauthbearer" if setting.starts_with("sasl.") || setting.starts_with("ssl.") => true,
+        "oauthbearer" | "plain" | "scram-sha-256" | "scram-sha-512" => setting == "connections.max.reauth.ms",
+        _ => false,
+    };
+    if is_per_mechanism { setting } else { name }
+}
+
 /// What there is to say of a setting by its name alone.
 pub(super) fn warning(name: &str) -> Option<Warning> {
-    let base = table::listener_base_name(name).unwrap_or(name);
+    let base = without_mechanism(table::listener_base_name(name).unwrap_or(name));
     match table::find(Scope::Broker, base) {
         Some(Setting { awaits: Some(what), .. }) => Some(Warning::Awaits { name: name.to_owned(), what }),
         Some(setting) if setting.ignored => Some(Warning::Ignored { name: name.to_owned(), doc: setting.doc }),
         Some(_) => None,
-        None if OF_AUTHORIZER.contains(&base) => None,
+        None if OF_AUTHORIZER.contains(&base) || crate::is_provider_setting(name) => None,
         None if REMOVED
             .iter()
             .any(|removed| base == *removed || (removed.ends_with('.') && base.starts_with(removed))) =>

@@ -147,3 +147,17 @@ fn secrets_do_not_show_in_debug_output() {
     assert!(!format!("{:?}", config.value("ssl.key.password")).contains("hunter2"));
     assert!(!format!("{config:?}").contains("hunter2"));
 }
+
+#[test]
+fn settings_that_authentication_reads_draw_no_warning() {
+    let (_, warnings) = read(
+        "listener.name.a.oauthbearer.sasl.server.callback.handler.class=a.B\n\
+         listener.name.a.oauthbearer.sasl.login.callback.handler.class=a.B\n\
+         listener.name.a.oauthbearer.sasl.oauthbearer.jwks.endpoint.url=https://a/keys\n\
+         listener.name.a.oauthbearer.sasl.oauthbearer.expected.audience=a\n\
+         listener.name.a.plain.connections.max.reauth.ms=1\nsasl.oauthbearer.jwt.retriever.class=a.B\n",
+    )
+    .unwrap();
+    assert_eq!(warnings, []);
+    assert_eq!(read("listener.name.a.oauthbearer.sasl.typo=1\nconfig.providers.env.klass=a").unwrap().1.len(), 2);
+}

@@ -6,7 +6,7 @@ use crate::setting::{Setting, boolean, int, list, long, string};
 #[rustfmt::skip] // one setting, one line
 pub(super) const ROWS: &[Setting] = &[
     string("logbus.admin.listener").default("127.0.0.1:8082").doc("Address of the admin daemon (REST, metrics, health), as host:port; empty turns it off. As NAME://host:port it has the TLS and the logins of the listener of that name."),
-    boolean("logbus.admin.allow.everyone").default("false").doc("Let the admin daemon serve other machines though nobody logs in there."),
+    boolean("logbus.admin.allow.everyone").default("false").doc("Lifts the protection of an admin daemon without authentication on a secured broker. On loopback, its requests bypass the ACLs. On any other address it may start, and its requests are `User:ANONYMOUS`."),
     list("logbus.admin.allowed.hosts").default("").doc("More names under which people and proxies reach the admin daemon, `*.example.org` for all below one. Loopback names, the addresses it listens on, the machine's name and those of `advertised.listeners` need not be named."),
     list("logbus.metrics.exporters").default("").items(&["kafka_exporter", "kminion"]).doc("Exporters under whose names /metrics gives its figures, too, so that boards made for them show data: `kafka_exporter`, `kminion`."),
     int("telemetry.max.bytes").default("1048576").at_least(1).low().awaits("client metrics").doc("Largest push of client metrics, after decompression, in bytes."),

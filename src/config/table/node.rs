@@ -41,7 +41,7 @@ pub(super) const ROWS: &[Setting] = &[
     int("default.replication.factor").default("1").doc("Replicas of a topic created without saying how many."),
     class("create.topic.policy.class.name").low().ignored().doc("Java class that judges topic creation."),
     class("alter.config.policy.class.name").low().ignored().doc("Java class that judges changes of settings."),
-    list("config.providers").default("").low().cluster_wide().ignored().doc("Java classes that resolve variables in settings."),
+    list("config.providers").default("").low().cluster_wide().doc("Names of the config providers that resolve placeholders such as `${env:NAME}`. Kafka's environment, file and directory providers are supported."),
     long("server.max.startup.time.ms").default("9223372036854775807").at_least(0).internal().ignored().doc("Longest time that the start may take, in milliseconds."),
     boolean("unstable.api.versions.enable").default("false").high().internal().ignored().doc("Announce API versions that are not stable yet."),
     boolean("unstable.feature.versions.enable").default("false").high().internal().ignored().doc("Allow feature levels that are not stable yet."),

@@ -33,7 +33,7 @@ pub(super) const ROWS: &[Setting] = &[
     boolean("preallocate").default("false").synonym("log.preallocate").doc("Reserve the whole segment file when it is created."),
     boolean("remote.log.copy.disable").default("false").ignored().doc("Stop copying segments of a tiered topic."),
     boolean("remote.log.delete.on.disable").default("false").ignored().doc("Delete tiered segments when tiering is turned off."),
-    boolean("remote.storage.enable").default("false").ignored().doc("Tier the topic's segments."),
+    boolean("remote.storage.enable").default("false").doc("Tiered storage is not supported, so `true` is refused."),
     long("remote.copy.lag.bytes").default("-1").at_least(-1).synonym("log.remote.copy.lag.bytes").ignored().doc("Bytes that must follow a segment of a tiered topic before it is copied; 0 copies at once, -1 follows local.retention.bytes."),
     long("remote.copy.lag.ms").default("0").at_least(-1).synonym("log.remote.copy.lag.ms").ignored().doc("Age at which a segment of a tiered topic is copied, in milliseconds; -1 follows local.retention.ms."),
     long("retention.bytes").default("-1").synonym("log.retention.bytes").doc("Size that a partition may reach before its oldest segments are deleted, in bytes; -1 sets no bound."),

@@ -64,6 +64,7 @@ pub async fn remove_voter(cluster: &Cluster, side: Side, id: i32, directory_id: 
 /// # Errors
 /// What stands in the way, in Kafka's words.
 pub fn new_voter(properties: &Properties) -> Result<NewVoter, String> {
+    let properties = properties.resolved().map_err(|error| error.to_string())?;
     let id = properties
         .get("node.id")
         .ok_or("node.id not found in configuration file. Is this a valid controller configuration file?")?;

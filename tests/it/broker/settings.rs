@@ -11,7 +11,7 @@ const ROOMS: [&str; 6] = ["config", "broker", "log", "client", "credentials", "a
 
 #[test]
 fn a_setting_is_read_or_says_that_it_has_no_effect() {
-    let code = code();
+    let code = code(|_| true);
     let getters = getters();
     let quoted: HashSet<&str> = code.split('"').collect();
     let called: HashSet<&str> = code.split('.').filter_map(|rest| Some(rest.split_once("()")?.0)).collect();
@@ -41,12 +41,39 @@ fn a_setting_is_read_or_says_that_it_has_no_effect() {
     );
 }
 
+#[test]
+fn a_setting_that_is_marked_as_having_no_effect_is_read_nowhere() {
+    // These only list or validate names.
+    let lists = ["client/known.rs", "client/guard/losing.rs", "config/relations.rs", "config/validate.rs"];
+    let is_in = |path: &Path, places: &[&str]| places.iter().any(|place| path.starts_with(root().join(place)));
+    let everywhere = code(|path| !is_in(path, &lists));
+    // A broker passes its `ssl.*` and `sasl.*` settings to its own clients. Their other settings only share a name.
+    let in_broker = code(|path| !is_in(path, &lists) && !is_in(path, &["client", "credentials"]));
+    let getters = getters();
+    let is_read = |scope: Scope, name: &str| {
+        let code = if name.starts_with("ssl.") || name.starts_with("sasl.") { &everywhere } else { &in_broker };
+        let getter = getters.iter().find(|(_, of)| scope == Scope::Broker && of == name);
+        code.contains(&format!("\"{name}\""))
+            || getter.is_some_and(|(getter, _)| code.contains(&format!(".{getter}()")))
+    };
+    let has_effect = |setting: &Setting| !setting.ignored && setting.awaits.is_none();
+    let mut wrongly_marked = Vec::new();
+    for scope in [Scope::Broker, Scope::Topic, Scope::Group, Scope::ClientMetrics] {
+        for setting in table::all(scope).filter(|setting| is_read(scope, setting.name)) {
+            let fallback = setting.synonym.and_then(|name| table::find(Scope::Broker, name));
+            let marked = [Some(setting), fallback].into_iter().flatten().filter(|setting| !has_effect(setting));
+            wrongly_marked.extend(marked.map(|setting| setting.name));
+        }
+    }
+    assert!(wrongly_marked.is_empty(), "marked `ignored` or `awaits`, but read:\n{}", wrongly_marked.join("\n"));
+}
+
 fn root() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("src")
 }
 
 /// What runs in those rooms: neither the table, nor its typed getters, nor unit tests.
-fn code() -> String {
+fn code(is_wanted: impl Fn(&Path) -> bool) -> String {
     let mut all = String::new();
     let mut folders: Vec<PathBuf> = ROOMS.iter().map(|room| root().join(room)).collect();
     folders.push(root().join("cli/broker"));
@@ -55,7 +82,8 @@ fn code() -> String {
             let path = entry.unwrap().path();
             if path.is_dir() && !path.ends_with("config/table") && !path.ends_with("tests") {
                 folders.push(path);
-            } else if path.extension().is_some_and(|ext| ext == "rs") && !path.ends_with("tests.rs") {
+            } else if path.extension().is_some_and(|ext| ext == "rs") && !path.ends_with("tests.rs") && is_wanted(&path)
+            {
                 let text = fs::read_to_string(&path).unwrap();
                 let text = text.split("#[cfg(test)]\nmod tests {").next().unwrap_or_default();
                 all.extend(text.lines().filter(|line| getter(line).is_none()).flat_map(|line| [line, "\n"]));

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use super::bearer::BearerRules;
-use logbus_client::security::Sasl;
+use logbus_client::security::{JaasFile, Sasl};
 use logbus_config::BrokerConfig;
 use logbus_credentials::PlainUsers;
 use logbus_credentials::jaas::{self, LoginModule};
@@ -72,6 +72,11 @@ impl Rules {
         })
     }
 
+    /// Returns whether OAUTHBEARER is enabled without signature verification.
+    pub(super) fn accepts_unsigned_tokens(&self) -> bool {
+        self.mechanisms.iter().any(|mechanism| matches!(mechanism.way, Way::Bearer(BearerRules::Unsecured(_))))
+    }
+
     /// A mechanism by its name.
     pub fn mechanism(&self, name: &str) -> Option<&Mechanism> {
         self.mechanisms.iter().find(|mechanism| mechanism.name == name)
@@ -92,7 +97,7 @@ fn mechanism(
 ) -> Result<Mechanism, String> {
     let prefix = name.to_ascii_lowercase();
     let of = |setting: &str| config.of_listener(listener, &format!("{prefix}.{setting}"));
-    let handler = of("sasl.server.callback.handler.class").filter(|class| !class.is_empty());
+    let handler = of("sasl.server.callback.handler.class").map(str::trim).filter(|class| !class.is_empty());
     let (name, way) = match name {
         "GSSAPI" => {
             return Err("sasl.enabled.mechanisms has GSSAPI, which needs Kerberos and is not supported: name some of \
@@ -143,13 +148,14 @@ fn bearer(
     checker: Option<&Arc<TokenChecker>>,
 ) -> Result<BearerRules, String> {
     match handler {
-        Some(class) if BY_KEYS.contains(&class) => checker
-            .map(|checker| BearerRules::Signed(Arc::clone(checker)))
-            .ok_or_else(|| "OAUTHBEARER by the keys of an identity provider takes a restart to turn on".to_owned()),
-        Some(class) => {
+        Some(class) if !BY_KEYS.contains(&class) => {
             Err(format!("oauthbearer.sasl.server.callback.handler.class={class} is a Java class, and not supported"))
         }
-        None => {
+        // A listener that has keys keeps verifying, whatever is changed dynamically.
+        _ if checker.is_some() || verifies_signatures(config, listener) => checker
+            .map(|checker| BearerRules::Signed(Arc::clone(checker)))
+            .ok_or_else(|| "OAUTHBEARER by the keys of an identity provider takes a restart to turn on".to_owned()),
+        _ => {
             let modules = modules(config, listener, "OAUTHBEARER", "OAuthBearerLoginModule")?;
             let module = modules.first().ok_or_else(|| {
                 format!(
@@ -163,21 +169,30 @@ fn bearer(
     }
 }
 
+fn oauth_setting<'a>(config: &'a BrokerConfig, listener: &str, name: &str) -> Option<&'a str> {
+    config.of_listener(listener, &format!("oauthbearer.{name}")).or_else(|| config.of_listener(listener, name))
+}
+
+/// Returns whether the tokens of a listener must be signed. Kafka ignores a JWKS URL unless the handler class is set too, and
+/// then accepts forged tokens; here either setting is enough.
+fn verifies_signatures(config: &BrokerConfig, listener: &str) -> bool {
+    let setting = |name| oauth_setting(config, listener, name).map(str::trim).filter(|text| !text.is_empty());
+    setting("sasl.oauthbearer.jwks.endpoint.url").is_some()
+        || setting("sasl.server.callback.handler.class").is_some_and(|class| BY_KEYS.contains(&class))
+}
+
 /// What checks the tokens of a listener by the keys of their provider, which are fetched now; `None` where nobody asks for that.
 ///
 /// # Errors
 /// What is wrong with its settings, or that the provider gives no keys.
 pub async fn token_checker(config: &BrokerConfig, listener: &str) -> Result<Option<Arc<TokenChecker>>, String> {
-    let of = |name: &str| {
-        config.of_listener(listener, &format!("oauthbearer.{name}")).or_else(|| config.of_listener(listener, name))
-    };
-    let is_on = of("sasl.enabled.mechanisms").unwrap_or_default().split(',').any(|name| name.trim() == "OAUTHBEARER");
-    if !is_on || !of("sasl.server.callback.handler.class").is_some_and(|class| BY_KEYS.contains(&class)) {
+    let mechanisms = config.of_listener(listener, "sasl.enabled.mechanisms").unwrap_or_default();
+    if !mechanisms.split(',').any(|name| name.trim() == "OAUTHBEARER") || !verifies_signatures(config, listener) {
         return Ok(None);
     }
     let modules = modules(config, listener, "OAUTHBEARER", "OAuthBearerLoginModule")?;
     let options = modules.first().map(|module| module.options.clone()).unwrap_or_default();
-    let get = |name: &str| of(name).map(str::to_owned);
+    let get = |name: &str| oauth_setting(config, listener, name).map(str::to_owned);
     let checker = Sasl::token_checker(get, &options, |line| tracing::warn!("{line}")).await;
     checker.map(Some).map_err(|why| format!("listener {listener}: {why}"))
 }
@@ -198,12 +213,8 @@ fn modules(config: &BrokerConfig, listener: &str, mechanism: &str, class: &str) 
             _ => Err(format!("{setting} has {} login modules, where one is expected", modules.len())),
         };
     }
-    let options = std::env::var("KAFKA_OPTS").unwrap_or_default();
-    let Some(path) = jaas::file_of(&options) else { return Ok(Vec::new()) };
-    let text = std::fs::read_to_string(path).map_err(|why| format!("cannot read {path}: {why}"))?;
-    let mut sections = jaas::parse_file(&text).map_err(|why| format!("{path} cannot be read: {why}"))?;
-    let own = format!("{}.KafkaServer", listener.to_ascii_lowercase());
-    let section = sections.remove(&own).or_else(|| sections.remove("KafkaServer")).unwrap_or_default();
+    let Some(file) = JaasFile::load()? else { return Ok(Vec::new()) };
+    let section = file.modules(&[&format!("{}.KafkaServer", listener.to_ascii_lowercase()), "KafkaServer"])?;
     Ok(section.into_iter().filter(|module| module.simple_name() == class).collect())
 }
 
@@ -271,6 +282,24 @@ mod tests {
             let why = rules(&lines).err().unwrap();
             assert!(why.starts_with("listener SASL_PLAINTEXT: ") && why.contains(said), "{why}");
             assert!(!why.contains("secret"), "{why}");
+        }
+    }
+
+    #[test]
+    fn a_jwks_url_never_leaves_a_listener_accepting_unsigned_tokens() {
+        let unsigned = [
+            "sasl.enabled.mechanisms=OAUTHBEARER",
+            "listener.name.sasl_plaintext.oauthbearer.sasl.jaas.config=a.OAuthBearerLoginModule required;",
+        ];
+        assert!(rules(&unsigned).unwrap().accepts_unsigned_tokens());
+        for prefix in ["", "listener.name.sasl_plaintext.", "listener.name.sasl_plaintext.oauthbearer."] {
+            for setting in [
+                format!("{prefix}sasl.oauthbearer.jwks.endpoint.url=https://idp.example/keys"),
+                format!("{prefix}sasl.server.callback.handler.class={} ", BY_KEYS[0]),
+            ] {
+                let error = rules(&[unsigned[0], unsigned[1], &setting]).err().unwrap();
+                assert!(error.contains("by the keys of an identity provider"), "{setting}: {error}");
+            }
         }
     }
 }

@@ -38,7 +38,7 @@ pub fn renewed(
         |setting| config.of_listener(listener, setting).is_some_and(|text| !is_open || text.trim() == "true");
     let (dn, san) = (is_allowed("ssl.allow.dn.changes"), is_allowed("ssl.allow.san.changes"));
     let new = ListenerTls::new(settings).and_then(|new| new.may_follow(before, dn, san).map(|()| new));
-    new.map_err(|error| error.to_string())
+    new.map_err(|error| config.redact("ssl.", error.to_string()))
 }
 
 impl Peers {

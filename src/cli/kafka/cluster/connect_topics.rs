@@ -71,6 +71,7 @@ pub fn run(args: &[String], streams: &mut Streams<'_>) -> Result<(), Stop> {
     }
     let properties =
         properties_of(file).map_err(|_| told(streams, 2, &format!("Unable to read worker config at {file}")))?;
+    let properties = properties.partly_resolved();
     writeln!(streams.out, "Parsed arguments and loaded worker properties\nSubcommand: create")?;
     let planned = TOPICS.iter().map(|(kind, partitions)| plan(&properties, kind, *partitions));
     let planned = planned.collect::<Result<Vec<_>, String>>().map_err(|why| told(streams, 2, &why))?;

@@ -328,7 +328,7 @@ pub fn load(file: &str) -> Result<Properties, Failure> {
         // A closed standard error is no reason to stop.
         let _ = log4j("WARN", format!("{file}: {remark}"), &mut io::stderr());
     }
-    Ok(properties)
+    Ok(properties.partly_resolved())
 }
 
 /// Reads a properties file that is not the client's.

@@ -31,6 +31,7 @@ impl ShareConfig {
     /// # Errors
     /// [`ClientError::Config`] when there is no group, or for a value that is not of its type.
     pub fn from_properties(properties: &Properties) -> Result<ShareConfig> {
+        let properties = &crate::config::resolve_own(properties)?;
         let text = |key: &str| properties.get(key).filter(|text| !text.is_empty());
         let group = text("group.id").ok_or_else(|| ClientError::Config("group.id is not set".into()))?;
         let choice = |key: &str, first: &str, second: &str| match text(key) {

@@ -1,0 +1,48 @@
+//! A listener accepts unsigned OAUTHBEARER tokens only without a JWKS URL, and then with a warning.
+
+use std::fs;
+
+use logbus::model::base64_encode;
+
+use super::guarded::Guarded;
+use super::logins::wire::Wire;
+use super::oauth::provider;
+use crate::support::harness::wait_until;
+
+const WARNING: &str = "INSECURE: listener SASL_PLAINTEXT accepts unsigned OAUTHBEARER tokens";
+
+fn accepts(broker: &Guarded, token: &str) -> bool {
+    let mut connection = Wire::to(broker.sasl);
+    connection.handshake("OAUTHBEARER", 1);
+    let response = connection.authenticate(format!("n,,\x01auth=Bearer {token}\x01\x01").into_bytes());
+    response.error_code == 0 && response.auth_bytes.is_empty()
+}
+
+fn unsigned_token() -> String {
+    let part = |json: &str| base64_encode(json.as_bytes()).trim_end_matches('=').to_owned();
+    format!("{}.{}.", part(r#"{"alg":"none"}"#), part(r#"{"sub":"admin","exp":99999999999}"#))
+}
+
+#[test]
+fn a_jwks_url_without_the_handler_class_still_verifies_signatures() {
+    let keys = tempfile::NamedTempFile::new().unwrap();
+    fs::write(keys.path(), provider::keys()).unwrap();
+    let url = format!("file:{}", keys.path().display());
+    let settings = [
+        &format!("sasl.oauthbearer.jwks.endpoint.url={url}"),
+        "sasl.oauthbearer.expected.audience=kafka",
+        "sasl.oauthbearer.expected.issuer=https://idp.example",
+    ];
+    let allowed = format!("-Dorg.apache.kafka.sasl.oauthbearer.allowed.urls={url}");
+    let broker = Guarded::start(&settings, &[("KAFKA_OPTS", &allowed)]);
+    assert!(!accepts(&broker, &unsigned_token()));
+    assert!(accepts(&broker, &provider::token("alice", "kafka", 3600)));
+    assert!(!broker.log().contains(WARNING));
+}
+
+#[test]
+fn a_listener_that_accepts_unsigned_tokens_warns_at_startup() {
+    let broker = Guarded::start(&[], &[]);
+    assert!(wait_until(|| broker.log().contains(WARNING)));
+    assert!(accepts(&broker, &unsigned_token()));
+}
