@@ -42,16 +42,25 @@ pub fn is_acknowledged(answer: &[u8]) -> bool {
 
 /// The region in the name of a broker, such as `us-east-1`.
 pub fn region_of(host: &str) -> Option<&str> {
-    host.split('.').find(|label| {
+    // From the right, because the cluster's name comes first and may look like a region.
+    host.rsplit('.').find(|label| {
         let parts: Vec<&str> = label.split('-').collect();
         let [area, between @ .., number] = parts.as_slice() else { return false };
         let directions = ["north", "south", "east", "west", "central"];
         let is_direction = |word: &&str| directions.iter().any(|direction| word.starts_with(direction));
-        area.len() >= 2
+        (area.len() == 2 || *area == "eusc")
             && between.last().is_some_and(is_direction)
             && !number.is_empty()
             && number.bytes().all(|digit| digit.is_ascii_digit())
     })
+}
+
+/// Returns whether a host name is in one of the domains of AWS.
+pub(super) fn is_aws_host(host: &str) -> bool {
+    const DOMAINS: [&str; 6] =
+        [".amazonaws.com", ".amazonaws.com.cn", ".amazonaws.eu", ".aws", ".c2s.ic.gov", ".sc2s.sgov.gov"];
+    let host = host.trim_end_matches('.').to_ascii_lowercase();
+    DOMAINS.iter().any(|domain| host.ends_with(domain))
 }
 
 #[cfg(test)]

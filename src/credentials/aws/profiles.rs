@@ -69,7 +69,7 @@ impl Profile {
 
     /// The setting by which it would have to ask AWS for a key.
     pub fn asks_aws(&self) -> Option<&'static str> {
-        ["role_arn", "web_identity_token_file", "sso_session", "sso_start_url", "login_session"]
+        ["role_arn", "web_identity_token_file", "sso_session", "sso_start_url", "sso_account_id", "login_session"]
             .into_iter()
             .find(|name| self.get(name).is_some())
     }

@@ -3,6 +3,7 @@
 use logbus_model::TimestampMs;
 use serde_json::Value;
 
+use super::msk::{is_aws_host, region_of};
 use super::profiles::{Profile, Profiles};
 use super::signing::AwsKey;
 
@@ -35,41 +36,47 @@ impl Sources<'_> {
     /// # Errors
     /// In a sentence, when there is none without asking the network.
     pub fn find(&self, option: impl Fn(&str) -> Option<String>) -> Result<Found, String> {
-        let mut why = Vec::new();
+        let unusable = |why: String| {
+            format!("no AWS key is at hand: {why}. Containers and machines are not asked for theirs: {ADVICE}")
+        };
         if let Some(name) = option("awsProfileName") {
-            match self.of_profile(&name) {
-                Ok(found) => return Ok(found),
-                Err(reason) => why.push(reason),
-            }
+            // Falling back to other keys would authenticate as a different identity than the configured one.
+            return self.of_profile(&name).map_err(|why| format!("cannot use awsProfileName={name}: {why}; {ADVICE}"));
         }
         if option("awsRoleArn").is_some() {
             // Any other key would log in as somebody else.
             return Err(format!("awsRoleArn has AWS STS asked for a key, which is not supported: {ADVICE}"));
         }
-        if option("awsAddDefaultProviders").is_none_or(|text| text == "true") {
-            let variable = |name: &str| (self.variable)(name).map(trimmed).filter(|text| !text.is_empty());
-            let property = |name: &str| (self.property)(name).map(trimmed).filter(|text| !text.is_empty());
-            let session = || variable("AWS_SESSION_TOKEN");
-            if let (Some(id), Some(secret)) = (variable("AWS_ACCESS_KEY_ID"), variable("AWS_SECRET_ACCESS_KEY")) {
-                return Ok(Found::Key(AwsKey { id, secret, session: session() }));
-            }
-            let secret = property("aws.secretAccessKey").or_else(|| property("aws.secretKey"));
-            if let (Some(id), Some(secret)) = (property("aws.accessKeyId"), secret) {
-                return Ok(Found::Key(AwsKey { id, secret, session: property("aws.sessionToken") }));
-            }
-            if variable("AWS_WEB_IDENTITY_TOKEN_FILE").is_some() {
-                return Err(format!(
-                    "AWS_WEB_IDENTITY_TOKEN_FILE has AWS STS asked for a key, which is not supported: {ADVICE}"
-                ));
-            }
-            match self.of_profile(&variable("AWS_PROFILE").unwrap_or_else(|| "default".into())) {
-                Ok(found) => return Ok(found),
-                Err(reason) => why.push(reason),
-            }
+        if option("awsAddDefaultProviders").is_some_and(|text| text != "true") {
+            return Err(unusable("awsAddDefaultProviders is off and awsProfileName is not set".into()));
         }
-        why.dedup();
-        let why = why.join(", and ");
-        Err(format!("no AWS key is at hand: {why}. Containers and machines are not asked for theirs: {ADVICE}"))
+        if let (Some(id), Some(secret)) = (self.env("AWS_ACCESS_KEY_ID"), self.env("AWS_SECRET_ACCESS_KEY")) {
+            return Ok(Found::Key(AwsKey { id, secret, session: self.env("AWS_SESSION_TOKEN") }));
+        }
+        let secret = self.system_property("aws.secretAccessKey").or_else(|| self.system_property("aws.secretKey"));
+        if let (Some(id), Some(secret)) = (self.system_property("aws.accessKeyId"), secret) {
+            return Ok(Found::Key(AwsKey { id, secret, session: self.system_property("aws.sessionToken") }));
+        }
+        let web_identity = [
+            ("AWS_WEB_IDENTITY_TOKEN_FILE", self.env("AWS_WEB_IDENTITY_TOKEN_FILE")),
+            ("aws.webIdentityTokenFile", self.system_property("aws.webIdentityTokenFile")),
+        ];
+        if let Some((name, _)) = web_identity.iter().find(|(_, file)| file.is_some()) {
+            return Err(format!("{name} has AWS STS asked for a key, which is not supported: {ADVICE}"));
+        }
+        self.of_profile(&self.default_profile()).map_err(unusable)
+    }
+
+    fn env(&self, name: &str) -> Option<String> {
+        (self.variable)(name).map(trimmed).filter(|text| !text.is_empty())
+    }
+
+    fn system_property(&self, name: &str) -> Option<String> {
+        (self.property)(name).map(trimmed).filter(|text| !text.is_empty())
+    }
+
+    fn default_profile(&self) -> String {
+        self.system_property("aws.profile").or_else(|| self.env("AWS_PROFILE")).unwrap_or_else(|| "default".into())
     }
 
     fn of_profile(&self, name: &str) -> Result<Found, String> {
@@ -87,13 +94,17 @@ impl Sources<'_> {
     /// The region, where the broker's name has none.
     pub fn region(&self, profile: Option<&str>) -> Option<String> {
         let named = |name: &str| self.profiles.get(name).and_then(|profile: &Profile| profile.get("region"));
-        let own = || (self.variable)("AWS_PROFILE").unwrap_or_else(|| "default".into());
-        (self.property)("aws.region")
-            .or_else(|| (self.variable)("AWS_REGION"))
+        self.system_property("aws.region")
+            .or_else(|| self.env("AWS_REGION"))
             .or_else(|| profile.and_then(named).map(str::to_owned))
-            .or_else(|| named(&own()).map(str::to_owned))
-            .map(trimmed)
-            .filter(|region| !region.is_empty())
+            .or_else(|| named(&self.default_profile()).map(str::to_owned))
+    }
+
+    /// Returns the region to sign for when connecting to `host`. An AWS host name is authoritative. In any other domain,
+    /// a label that looks like a region is used only if none is configured.
+    pub fn region_for(&self, host: &str, profile: Option<&str>) -> Option<String> {
+        let in_name = region_of(host).map(str::to_owned);
+        if is_aws_host(host) { in_name.or_else(|| self.region(profile)) } else { self.region(profile).or(in_name) }
     }
 }
 
@@ -129,7 +140,9 @@ mod tests {
         let profiles = Profiles::parse(
             "[ci]\naws_access_key_id=C\naws_secret_access_key=s\n[empty]\nregion=x\n[default]\naws_access_key_id=D\n\
              aws_secret_access_key=s\n",
-            "[profile made]\ncredential_process = make --key\n[profile role]\nrole_arn=arn\nsource_profile=ci\n",
+            "[profile made]\ncredential_process = make --key\n[profile role]\nrole_arn=arn\nsource_profile=ci\n\
+             [profile sso]\nsso_session=corp\n[profile account]\nsso_account_id=1\naws_access_key_id=A\n\
+             aws_secret_access_key=s\n",
         );
         let variable = |name: &str| get(variables, name);
         let property = |name: &str| get(variables, name);
@@ -148,7 +161,6 @@ mod tests {
     fn keys_are_taken_in_amazons_order() {
         let own = [("AWS_ACCESS_KEY_ID", " E "), ("AWS_SECRET_ACCESS_KEY", "s")];
         assert_eq!(id(find(&own, &[("awsProfileName", "ci")])), "C");
-        assert_eq!(id(find(&own, &[("awsProfileName", "gone")])), "E");
         assert_eq!(id(find(&own, &[])), "E");
         assert_eq!(id(find(&[("aws.accessKeyId", "P"), ("aws.secretKey", "s")], &[])), "P");
         assert_eq!(id(find(&[("AWS_PROFILE", "ci")], &[])), "C");
@@ -163,15 +175,48 @@ mod tests {
             (&[("AWS_WEB_IDENTITY_TOKEN_FILE", "f")], &[], "AWS_WEB_IDENTITY_TOKEN_FILE has AWS STS asked"),
             (&[("AWS_PROFILE", "role")], &[], "role_arn of profile role has AWS asked for a key"),
             (&[("AWS_PROFILE", "empty")], &[], "profile empty has no key"),
-            (
-                &[("AWS_PROFILE", "gone")],
-                &[("awsProfileName", "gone")],
-                "at hand: there is no profile gone in ~/.aws. C",
-            ),
+            (&[("AWS_PROFILE", "gone")], &[], "at hand: there is no profile gone in ~/.aws. C"),
             (&[], &[("awsProfileName", "gone"), ("awsAddDefaultProviders", "false")], "there is no profile gone"),
         ] {
             let why = find(variables, options).unwrap_err();
             assert!(why.contains(said) && why.contains("set AWS_ACCESS_KEY_ID"), "{why}");
+        }
+    }
+
+    #[test]
+    fn a_named_profile_never_falls_back_to_other_keys() {
+        let own = [("AWS_ACCESS_KEY_ID", "E"), ("AWS_SECRET_ACCESS_KEY", "s")];
+        for variables in [&own[..], &[]] {
+            for profile in ["role", "sso", "account", "empty", "gone"] {
+                let error = find(variables, &[("awsProfileName", profile)]).unwrap_err();
+                assert!(error.starts_with(&format!("cannot use awsProfileName={profile}: ")), "{error}");
+            }
+        }
+    }
+
+    #[test]
+    fn system_properties_that_select_an_identity_are_not_ignored() {
+        assert_eq!(id(find(&[("aws.profile", "ci"), ("AWS_PROFILE", "default")], &[])), "C");
+        assert!(find(&[("aws.profile", "role")], &[]).is_err());
+        assert!(find(&[("aws.webIdentityTokenFile", "f")], &[]).is_err());
+    }
+
+    #[test]
+    fn only_an_aws_host_name_overrides_the_configured_region() {
+        let region = |host: &str, configured: &str| {
+            let variable = |name: &str| (name == "AWS_REGION").then(|| configured.to_owned());
+            Sources { variable: &variable, property: &|_| None, profiles: &Profiles::default() }.region_for(host, None)
+        };
+        for (host, configured, expected) in [
+            ("kafka-east-1.corp.example", "eu-west-1", Some("eu-west-1")),
+            ("kafka-east-1.corp.example", "", None),
+            ("kafka.us-east-1.corp.example", "eu-west-1", Some("eu-west-1")),
+            ("kafka.us-east-1.corp.example", "", Some("us-east-1")),
+            ("kafka.us-east-1.notamazonaws.com", "eu-west-1", Some("eu-west-1")),
+            ("b-1.demo.abc.c2.kafka.us-east-1.amazonaws.com", "eu-west-1", Some("us-east-1")),
+            ("b-1.us-west-2.abc.c2.kafka.us-east-1.amazonaws.com.", "eu-west-1", Some("us-east-1")),
+        ] {
+            assert_eq!(region(host, configured).as_deref(), expected, "{host}");
         }
     }
 

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use crate::read_text;
 use crate::security::jaas::LoginModule;
-use logbus_credentials::aws::{AwsKey, Found, Profiles, Sources, bearer_token, of_process, payload, region_of};
+use logbus_credentials::aws::{AwsKey, Found, Profiles, Sources, bearer_token, of_process, payload};
 use logbus_model::TimestampMs;
 
 use super::java_property;
@@ -45,11 +45,9 @@ impl AwsLogin {
             let profiles = profiles(&variable)?;
             let sources = Sources { variable: &variable, property: &java_property, profiles: &profiles };
             let option = |name: &str| self.options.get(name).cloned();
-            let region = host.and_then(region_of).map(str::to_owned);
-            (
-                sources.find(option)?,
-                region.or_else(|| sources.region(self.options.get("awsProfileName").map(String::as_str))),
-            )
+            let profile = self.options.get("awsProfileName").map(String::as_str);
+            let region = host.map_or_else(|| sources.region(profile), |host| sources.region_for(host, profile));
+            (sources.find(option)?, region)
         };
         let region = region.ok_or_else(|| {
             let host = host.map_or_else(String::new, |host| format!("{host} has no region in its name: "));

@@ -14,14 +14,14 @@ use logbus::wire::messages::sasl_handshake::{SaslHandshakeRequest, SaslHandshake
 use crate::support::harness::{Ran, logbus, ran};
 
 /// A broker that takes every login with the answer that the test gives, and keeps what it was shown.
-struct Listener {
-    address: String,
+pub(super) struct Listener {
+    pub(super) address: String,
     shown: Arc<Mutex<Vec<(String, Bytes)>>>,
     _runtime: tokio::runtime::Runtime,
 }
 
 impl Listener {
-    fn start(answer: &'static str) -> Listener {
+    pub(super) fn start(answer: &'static str) -> Listener {
         let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(1).enable_all().build().unwrap();
         let shown = Arc::new(Mutex::new(Vec::new()));
         let (seen, mut mechanism) = (Arc::clone(&shown), String::new());
@@ -91,7 +91,8 @@ fn tools_log_in_to_amazon_msk_with_the_keys_at_hand() {
         .unwrap();
     let printed = r#"{"Version":1,"AccessKeyId":"ROLE","SecretAccessKey":"secret","SessionToken":"t/1"}"#;
     std::fs::write(home.path().join("printed"), printed).unwrap();
-    let config = "[profile ops]\nregion = eu-west-1\n[profile role]\nregion = eu-west-2\ncredential_process = cat $HOME/printed\n";
+    let config = "[profile ops]\nregion = eu-west-1\n[profile role]\nregion = eu-west-2\ncredential_process = cat $HOME/printed\n\
+                  [profile assumed]\nrole_arn = arn:aws:iam::1:role/x\nsource_profile = ops\n";
     std::fs::write(own.join("config"), config).unwrap();
     let environment = [
         ("AWS_ACCESS_KEY_ID", "ENV"),
@@ -112,6 +113,7 @@ fn tools_log_in_to_amazon_msk_with_the_keys_at_hand() {
     for (options, environment, said) in [
         ("", &[][..], "there is no profile default in ~/.aws"),
         ("awsRoleArn=\"arn:aws:iam::1:role/x\"", &environment[..], "awsRoleArn has AWS STS asked for a key"),
+        ("awsProfileName=\"assumed\"", &environment[..], "cannot use awsProfileName=assumed: role_arn"),
         ("", &environment[..3], "localhost has no region in its name: set AWS_REGION"),
     ] {
         let done = listener.run(&iam(options), environment, home.path());
