@@ -138,7 +138,7 @@ async fn shake_hands(
     match TlsAcceptor::from(config).accept(stream).await {
         Ok(stream) => Ok(Some(stream)),
         Err(e) if e.kind() == io::ErrorKind::UnexpectedEof => Ok(None),
-        Err(e) => Err(format!("no TLS with it: {e}")),
+        Err(e) => Err(format!("TLS handshake failed: {}", logbus_client::security::TlsFailure::describe(&e))),
     }
 }
 

@@ -55,7 +55,7 @@ impl Certificate {
         self.dns_names.iter().any(|name| name_matches(name, host))
     }
 
-    fn common_name(&self) -> Option<&str> {
+    pub(crate) fn common_name(&self) -> Option<&str> {
         self.subject.split(", ").find_map(|part| part.strip_prefix("CN="))
     }
 

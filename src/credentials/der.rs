@@ -7,6 +7,7 @@ pub struct Damaged;
 
 /// Universal tags, and the context tags that the formats here use.
 pub mod tag {
+    pub const BOOLEAN: u8 = 0x01;
     pub const INTEGER: u8 = 0x02;
     pub const BIT_STRING: u8 = 0x03;
     pub const OCTETS: u8 = 0x04;
@@ -48,6 +49,11 @@ impl<'a> Der<'a> {
     /// Whether nothing is left.
     pub fn is_empty(&self) -> bool {
         self.0.is_empty()
+    }
+
+    /// Returns the bytes that have not been read.
+    pub fn rest(&self) -> &'a [u8] {
+        self.0
     }
 
     /// The next element, whatever it is.

@@ -78,7 +78,7 @@ fn escape(text: &str) -> String {
 }
 
 /// `2.5.4.42`.
-fn dotted(oid: &[u8]) -> String {
+pub(crate) fn dotted(oid: &[u8]) -> String {
     let mut arcs: Vec<u64> = Vec::new();
     let mut arc = 0u64;
     for byte in oid {

@@ -9,6 +9,15 @@ pub struct Identity {
     pub key: Vec<u8>,
 }
 
+/// Whether to read the private keys of a store.
+#[derive(Clone, Copy)]
+pub enum Keys<'a> {
+    /// Skips them. A trust store may hold keys whose password is unknown.
+    Skip,
+    /// Decrypts them with this password, or else with the store's.
+    Read(Option<&'a str>),
+}
+
 /// What a store holds.
 #[derive(Clone, Default)]
 pub struct Store {

@@ -3,7 +3,7 @@
 use ring::digest::{Context, SHA1_FOR_LEGACY_USE_ONLY as SHA1};
 
 use super::der::{Damaged, Der, tag};
-use super::identity::{Identity, Store};
+use super::identity::{Identity, Keys, Store};
 use super::pbe::PbeError;
 
 /// The first bytes of a store.
@@ -45,7 +45,7 @@ impl<'a> Input<'a> {
 }
 
 /// Reads a store. Without a password its check sum is not looked at, as Java does it.
-pub fn read(bytes: &[u8], password: Option<&str>, key_password: Option<&str>) -> Result<Store, PbeError> {
+pub fn read(bytes: &[u8], password: Option<&str>, keys: Keys<'_>) -> Result<Store, PbeError> {
     let end = bytes.len().checked_sub(DIGEST).ok_or(Damaged)?;
     let (data, sum) = bytes.split_at(end);
     if let Some(password) = password
@@ -71,8 +71,10 @@ pub fn read(bytes: &[u8], password: Option<&str>, key_password: Option<&str>) ->
                     chain.push(input.certificate(version)?);
                 }
                 store.trusted.extend(chain.first().cloned());
-                let key = uncover(hidden, key_password.or(password).unwrap_or_default())?;
-                store.identities.push(Identity { chain, key });
+                if let Keys::Read(key_password) = keys {
+                    let key = uncover(hidden, key_password.or(password).unwrap_or_default())?;
+                    store.identities.push(Identity { chain, key });
+                }
             }
             2 => store.trusted.push(input.certificate(version)?),
             _ => return Err(Damaged.into()),

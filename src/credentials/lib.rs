@@ -5,6 +5,7 @@
 //! the server's. `oauth` judges tokens of identity providers, `aws` signs as Amazon's brokers want it.
 
 pub mod aws;
+mod ber;
 mod certificate;
 mod der;
 pub mod distinguished_name;
@@ -22,6 +23,7 @@ pub mod protocols;
 mod scram;
 mod scram_server;
 pub mod store;
+pub mod tls;
 
 pub use certificate::{Certificate, moment};
 pub use der::Damaged;

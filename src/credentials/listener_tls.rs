@@ -3,21 +3,16 @@
 use std::sync::Arc;
 
 use rustls::client::danger::HandshakeSignatureValid;
-use rustls::crypto::CryptoProvider;
-use rustls::pki_types::{CertificateDer, PrivateKeyDer, UnixTime};
-use rustls::server::WebPkiClientVerifier;
+use rustls::pki_types::{CertificateDer, UnixTime};
 use rustls::server::danger::{ClientCertVerified, ClientCertVerifier};
-use rustls::sign::{CertifiedKey, SingleCertAndKey};
-use rustls::{
-    DigitallySignedStruct, DistinguishedName, InconsistentKeys, RootCertStore, ServerConfig, SignatureScheme,
-};
+use rustls::{DigitallySignedStruct, DistinguishedName, ServerConfig, SignatureScheme};
 
 use super::certificate::Certificate;
 use super::distinguished_name;
-use super::identity::Identity;
 use super::principal_mapping::PrincipalMapping;
 use super::protocols;
 use super::store::{self, StoreError};
+use super::tls::{self, KeyManager, Role, TrustManager};
 use logbus_model::{Principal, Properties};
 
 /// The settings that [`ListenerTls::new`] reads, beside `security.protocol`.
@@ -63,26 +58,27 @@ impl ListenerTls {
         let versions = protocols::versions(get("ssl.enabled.protocols").unwrap_or("TLSv1.2,TLSv1.3"))?;
         let named = if get("ssl.keystore.location").is_some() { "ssl.keystore.location" } else { "ssl.keystore.key" };
         let of_key = |why: &dyn std::fmt::Display| StoreError(format!("{named}: {why}"));
-        let identity = store::identity(properties).map_err(|error| of_key(&error))?.ok_or_else(|| {
-            StoreError(
-                "ssl.keystore.location is not set: TLS needs a key, and the certificate that goes with it".into(),
-            )
-        })?;
-        let own = identity.chain.first().map(Vec::as_slice).unwrap_or_default();
+        let keys = KeyManager::from_properties(properties, Role::Server).map_err(|error| of_key(&error))?.ok_or_else(
+            || {
+                StoreError(
+                    "ssl.keystore.location is not set: TLS needs a key, and the certificate that goes with it".into(),
+                )
+            },
+        )?;
+        let own = keys.default_certificate();
         let certificate = Certificate::parse(own).map_err(|error| of_key(&error))?;
         let subject = distinguished_name::subject(own).map_err(|error| of_key(&error))?;
-        let key = certified(identity, &provider).map_err(|why| of_key(&why))?;
         let mapping = get("ssl.principal.mapping.rules").unwrap_or_default();
         let mapping = PrincipalMapping::parse(mapping)
             .map_err(|error| StoreError(format!("ssl.principal.mapping.rules: {error}")))?;
-        let builder = ServerConfig::builder_with_provider(Arc::clone(&provider))
+        let builder = ServerConfig::builder_with_provider(provider)
             .with_protocol_versions(&versions)
             .map_err(|error| StoreError(format!("ssl.enabled.protocols and ssl.cipher.suites do not fit: {error}")))?;
-        let builder = match asked_of_clients(properties, &provider)? {
+        let builder = match asked_of_clients(properties)? {
             Some(verifier) => builder.with_client_cert_verifier(verifier),
             None => builder.with_no_client_auth(),
         };
-        let mut config = builder.with_cert_resolver(Arc::new(SingleCertAndKey::from(key)));
+        let mut config = builder.with_cert_resolver(Arc::new(keys));
         // Clients of Kafka stay connected: what would let them come back cheaper is memory, and outlives its certificate.
         config.send_tls13_tickets = 0;
         // Where the kernel seals what goes out, it needs the keys.
@@ -141,25 +137,8 @@ impl ListenerTls {
     }
 }
 
-fn certified(identity: Identity, provider: &CryptoProvider) -> Result<CertifiedKey, String> {
-    let key = PrivateKeyDer::try_from(identity.key).map_err(|error| format!("the private key is none: {error}"))?;
-    let key = provider.key_provider.load_private_key(key);
-    let key = key.map_err(|error| format!("the private key cannot be used: {error}"))?;
-    let certified = CertifiedKey::new(identity.chain.into_iter().map(CertificateDer::from).collect(), key);
-    match certified.keys_match() {
-        Err(rustls::Error::InconsistentKeys(InconsistentKeys::KeyMismatch)) => {
-            Err("the private key is not that of the certificate".to_owned())
-        }
-        // Of an old form of certificate it cannot be said; clients judge it.
-        _ => Ok(certified),
-    }
-}
-
 /// `ssl.client.auth`: what becomes of the certificates of clients; nothing where they are not asked for any.
-fn asked_of_clients(
-    properties: &Properties,
-    provider: &Arc<CryptoProvider>,
-) -> Result<Option<Arc<dyn ClientCertVerifier>>, StoreError> {
+fn asked_of_clients(properties: &Properties) -> Result<Option<Arc<dyn ClientCertVerifier>>, StoreError> {
     let asked = properties.get("ssl.client.auth").map_or("none", str::trim);
     if !["required", "requested"].contains(&asked) {
         return Ok(None);
@@ -169,28 +148,24 @@ fn asked_of_clients(
     let trusted = trusted.ok_or_else(|| {
         StoreError(format!("ssl.client.auth={asked} needs ssl.truststore.location: who signs clients' certificates"))
     })?;
-    let mut roots = RootCertStore::empty();
-    roots.add_parsable_certificates(trusted.iter().map(|der| CertificateDer::from(der.as_slice())));
-    let builder = WebPkiClientVerifier::builder_with_provider(Arc::new(roots), Arc::clone(provider));
-    let builder = if asked == "requested" { builder.allow_unauthenticated() } else { builder };
-    let by_authority = builder.build().map_err(|error| StoreError(format!("ssl.truststore.location: {error}")))?;
-    Ok(Some(Arc::new(Clients { by_authority, trusted })))
+    let trust = TrustManager::new(trusted).map_err(|error| StoreError(format!("ssl.truststore.location: {error}")))?;
+    Ok(Some(Arc::new(Clients { trust, is_required: asked == "required" })))
 }
 
 /// Judges clients' certificates as Java does: one that stands in the trust store is trusted as it is, any other by its chain.
 #[derive(Debug)]
 struct Clients {
-    by_authority: Arc<dyn ClientCertVerifier>,
-    trusted: Vec<Vec<u8>>,
+    trust: TrustManager,
+    is_required: bool,
 }
 
 impl ClientCertVerifier for Clients {
     fn client_auth_mandatory(&self) -> bool {
-        self.by_authority.client_auth_mandatory()
+        self.is_required
     }
 
     fn root_hint_subjects(&self) -> &[DistinguishedName] {
-        self.by_authority.root_hint_subjects()
+        self.trust.subjects()
     }
 
     fn verify_client_cert(
@@ -199,10 +174,8 @@ impl ClientCertVerifier for Clients {
         chain: &[CertificateDer<'_>],
         now: UnixTime,
     ) -> Result<ClientCertVerified, rustls::Error> {
-        if self.trusted.iter().any(|der| der.as_slice() == own.as_ref()) {
-            return Ok(ClientCertVerified::assertion());
-        }
-        self.by_authority.verify_client_cert(own, chain, now)
+        self.trust.verify(own, chain, Role::Client, now)?;
+        Ok(ClientCertVerified::assertion())
     }
 
     fn verify_tls12_signature(
@@ -211,7 +184,7 @@ impl ClientCertVerifier for Clients {
         certificate: &CertificateDer<'_>,
         signed: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, rustls::Error> {
-        self.by_authority.verify_tls12_signature(message, certificate, signed)
+        tls::verify_tls12_signature(message, certificate, signed)
     }
 
     fn verify_tls13_signature(
@@ -220,11 +193,11 @@ impl ClientCertVerifier for Clients {
         certificate: &CertificateDer<'_>,
         signed: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, rustls::Error> {
-        self.by_authority.verify_tls13_signature(message, certificate, signed)
+        tls::verify_tls13_signature(message, certificate, signed)
     }
 
     fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
-        self.by_authority.supported_verify_schemes()
+        tls::supported_schemes()
     }
 }
 

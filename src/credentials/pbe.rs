@@ -3,7 +3,7 @@
 use std::num::NonZeroU32;
 
 use cbc::cipher::block_padding::Pkcs7;
-use cbc::cipher::{BlockDecryptMut as _, KeyIvInit as _};
+use cbc::cipher::{BlockDecryptMut as _, InnerIvInit as _, KeyIvInit as _};
 use ring::{digest, hmac, pbkdf2};
 
 use super::der::{Damaged, Der, number, tag};
@@ -30,15 +30,22 @@ pub fn decrypt(mut algorithm: Der<'_>, password: &str, data: &[u8]) -> Result<Ve
     match algorithm.take(tag::OID)? {
         // PBES2
         [0x2a, 0x86, 0x48, 0x86, 0xf7, 0x0d, 0x01, 0x05, 0x0d] => pbes2(algorithm, password, data),
-        // pbeWithSHAAnd3-KeyTripleDES-CBC
-        [0x2a, 0x86, 0x48, 0x86, 0xf7, 0x0d, 0x01, 0x0c, 0x01, 0x03] => {
+        // pkcs-12PbeIds (RFC 7292, appendix C)
+        [0x2a, 0x86, 0x48, 0x86, 0xf7, 0x0d, 0x01, 0x0c, 0x01, scheme] => {
             let mut params = algorithm.enter(tag::SEQUENCE)?;
             let salt = params.take(tag::OCTETS)?;
             let rounds = bounded(params.number()?)?;
             let derive = |id, len| pkcs12_key(&digest::SHA1_FOR_LEGACY_USE_ONLY, id, password, salt, rounds, len);
-            triple_des(&derive(1, 24), &derive(2, 8), data)
+            match scheme {
+                1 | 2 => Err(PbeError::Algorithm("RC4")),
+                3 => triple_des(&derive(1, 24), &derive(2, 8), data),
+                // With two keys, the third is the first again.
+                4 => triple_des(&derive(1, 16).repeat(2)[..24], &derive(2, 8), data),
+                5 => rc2_cbc(&derive(1, 16), &derive(2, 8), data),
+                6 => rc2_cbc(&derive(1, 5), &derive(2, 8), data),
+                _ => Err(PbeError::Algorithm("an unknown scheme")),
+            }
         }
-        [0x2a, 0x86, 0x48, 0x86, 0xf7, 0x0d, 0x01, 0x0c, 0x01, 0x06] => Err(PbeError::Algorithm("40-bit RC2")),
         _ => Err(PbeError::Algorithm("an unknown scheme")),
     }
 }
@@ -104,6 +111,13 @@ fn pbes2(mut algorithm: Der<'_>, password: &str, data: &[u8]) -> Result<Vec<u8>,
 
 fn triple_des(key: &[u8], iv: &[u8], data: &[u8]) -> Result<Vec<u8>, PbeError> {
     cbc::Decryptor::<des::TdesEde3>::new_from_slices(key, iv)
+        .map_err(|_| Damaged)?
+        .decrypt_padded_vec_mut::<Pkcs7>(data)
+        .map_err(|_| PbeError::Password)
+}
+
+fn rc2_cbc(key: &[u8], iv: &[u8], data: &[u8]) -> Result<Vec<u8>, PbeError> {
+    cbc::Decryptor::inner_iv_slice_init(rc2::Rc2::new_with_eff_key_len(key, key.len() * 8), iv)
         .map_err(|_| Damaged)?
         .decrypt_padded_vec_mut::<Pkcs7>(data)
         .map_err(|_| PbeError::Password)

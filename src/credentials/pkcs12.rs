@@ -1,7 +1,8 @@
 //! PKCS12 stores (RFC 7292), as keytool and openssl write them.
 
+use super::ber;
 use super::der::{Damaged, Der, tag};
-use super::identity::{Identity, Store};
+use super::identity::{Identity, Keys, Store};
 use super::pbe::{self, PbeError};
 
 const DATA: &[u8] = &[0x2a, 0x86, 0x48, 0x86, 0xf7, 0x0d, 0x01, 0x07, 0x01];
@@ -19,8 +20,9 @@ struct Bags {
 }
 
 /// Reads a store. Without a password its check sum is not looked at, as Java does it.
-pub fn read(bytes: &[u8], password: Option<&str>, key_password: Option<&str>) -> Result<Store, PbeError> {
-    let mut pfx = Der::new(bytes).enter(tag::SEQUENCE)?;
+pub fn read(bytes: &[u8], password: Option<&str>, keys: Keys<'_>) -> Result<Store, PbeError> {
+    let bytes = ber::to_der(bytes)?;
+    let mut pfx = Der::new(&bytes).enter(tag::SEQUENCE)?;
     pfx.number()?;
     let mut content = pfx.enter(tag::SEQUENCE)?;
     if content.take(tag::OID)? != DATA {
@@ -33,9 +35,13 @@ pub fn read(bytes: &[u8], password: Option<&str>, key_password: Option<&str>) ->
         pbe::check_mac(Der::new(mac), password, safes)?;
     }
     let password = password.unwrap_or_default();
-    let key_password = key_password.unwrap_or(password);
+    let key_password = match keys {
+        Keys::Skip => None,
+        Keys::Read(key_password) => Some(key_password.unwrap_or(password)),
+    };
     let mut bags = Bags::default();
-    let mut list = Der::new(safes).enter(tag::SEQUENCE)?;
+    let safes = ber::to_der(safes)?;
+    let mut list = Der::new(&safes).enter(tag::SEQUENCE)?;
     while !list.is_empty() {
         let mut safe = list.enter(tag::SEQUENCE)?;
         match safe.take(tag::OID)? {
@@ -46,7 +52,11 @@ pub fn read(bytes: &[u8], password: Option<&str>, key_password: Option<&str>) ->
                 let mut info = data.enter(tag::SEQUENCE)?;
                 info.take(tag::OID)?;
                 let algorithm = info.enter(tag::SEQUENCE)?;
-                let plain = pbe::decrypt(algorithm, password, info.take(tag::PRIMITIVE_0)?)?;
+                let encrypted = match info.take_if(tag::CONTEXT_0)? {
+                    Some(segments) => ber::join_segments(segments)?,
+                    None => info.take(tag::PRIMITIVE_0)?.to_vec(),
+                };
+                let plain = pbe::decrypt(algorithm, password, &encrypted)?;
                 collect(&plain, key_password, &mut bags, 0)?;
             }
             _ => return Err(PbeError::Algorithm("a public key")),
@@ -55,8 +65,10 @@ pub fn read(bytes: &[u8], password: Option<&str>, key_password: Option<&str>) ->
     Ok(sort(bags))
 }
 
-fn collect(contents: &[u8], key_password: &str, bags: &mut Bags, depth: u8) -> Result<(), PbeError> {
-    let mut list = Der::new(contents).enter(tag::SEQUENCE)?;
+/// Without `key_password`, encrypted keys are recorded as empty: their ids still identify their certificates.
+fn collect(contents: &[u8], key_password: Option<&str>, bags: &mut Bags, depth: u8) -> Result<(), PbeError> {
+    let contents = ber::to_der(contents)?;
+    let mut list = Der::new(&contents).enter(tag::SEQUENCE)?;
     while !list.is_empty() {
         let mut bag = list.enter(tag::SEQUENCE)?;
         let kind = bag.take(tag::OID)?.strip_prefix(BAG).and_then(|rest| rest.first()).copied().unwrap_or_default();
@@ -75,7 +87,10 @@ fn collect(contents: &[u8], key_password: &str, bags: &mut Bags, depth: u8) -> R
         }
         match kind {
             1 => bags.keys.push((value.to_vec(), id)),
-            2 => bags.keys.push((pbe::decrypt_key(value, key_password)?, id)),
+            2 => {
+                let key = key_password.map(|password| pbe::decrypt_key(value, password)).transpose()?;
+                bags.keys.push((key.unwrap_or_default(), id));
+            }
             3 => {
                 let mut certificate = Der::new(value).enter(tag::SEQUENCE)?;
                 certificate.take(tag::OID)?;

@@ -36,7 +36,7 @@ pub fn versions(list: &str) -> Result<Vec<&'static SupportedProtocolVersion>, St
 /// # Errors
 /// When none of the names is one that is served.
 pub fn provider(cipher_suites: &str) -> Result<Arc<CryptoProvider>, StoreError> {
-    let mut provider = rustls::crypto::ring::default_provider();
+    let mut provider = crate::tls::provider();
     let names: Vec<&str> = cipher_suites.split(',').map(str::trim).filter(|name| !name.is_empty()).collect();
     if !names.is_empty() {
         let java_name = |suite: &rustls::SupportedCipherSuite| format!("{:?}", suite.suite()).replace("TLS13_", "TLS_");

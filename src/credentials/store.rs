@@ -4,7 +4,7 @@ use std::path::Path;
 
 use super::certificate::public_key;
 use super::der::{Damaged, Der, element, tag};
-use super::identity::{Identity, Store};
+use super::identity::{Identity, Keys, Store};
 use super::pbe::{self, PbeError};
 use super::{jks, pem, pkcs12};
 use logbus_model::{Properties, text};
@@ -28,7 +28,7 @@ pub fn trusted(properties: &Properties) -> Result<Option<Vec<Vec<u8>>>, StoreErr
         (None | Some(""), None) => return Ok(None),
         (None | Some(""), Some(text)) => {
             let name = "ssl.truststore.certificates";
-            (name.to_owned(), from_pem(text, None).map_err(|e| wrong(name, &e))?)
+            (name.to_owned(), from_pem(text, Keys::Skip).map_err(|e| wrong(name, &e))?)
         }
         (Some(_), Some(_)) => {
             let text = "ssl.truststore.location and ssl.truststore.certificates exclude each other";
@@ -36,7 +36,7 @@ pub fn trusted(properties: &Properties) -> Result<Option<Vec<Vec<u8>>>, StoreErr
         }
         (Some(path), None) => {
             let password = get(properties, "ssl.truststore.password");
-            (path.to_owned(), load(path, get(properties, "ssl.truststore.type"), password, password, "truststore")?)
+            (path.to_owned(), load(path, get(properties, "ssl.truststore.type"), password, Keys::Skip, "truststore")?)
         }
     };
     if store.trusted.is_empty() {
@@ -52,13 +52,18 @@ pub fn trusted(properties: &Properties) -> Result<Option<Vec<Vec<u8>>>, StoreErr
 /// # Errors
 /// When what they name cannot be read, or holds none.
 pub fn identity(properties: &Properties) -> Result<Option<Identity>, StoreError> {
-    let key_password = get(properties, "ssl.key.password");
+    Ok(identities(properties)?.into_iter().next())
+}
+
+/// Returns all keys of the key store with their chains. The list is empty only if the settings name no key store.
+pub(crate) fn identities(properties: &Properties) -> Result<Vec<Identity>, StoreError> {
+    let keys = Keys::Read(get(properties, "ssl.key.password"));
     let (name, store) = match (get(properties, "ssl.keystore.location"), get(properties, "ssl.keystore.key")) {
-        (None | Some(""), None) => return Ok(None),
+        (None | Some(""), None) => return Ok(Vec::new()),
         (None | Some(""), Some(key)) => {
             let name = "ssl.keystore.key";
             let chain = get(properties, "ssl.keystore.certificate.chain").unwrap_or_default();
-            (name.to_owned(), from_pem(&format!("{key}\n{chain}"), key_password).map_err(|e| wrong(name, &e))?)
+            (name.to_owned(), from_pem(&format!("{key}\n{chain}"), keys).map_err(|e| wrong(name, &e))?)
         }
         (Some(_), Some(_)) => {
             let text = "ssl.keystore.location and ssl.keystore.key exclude each other";
@@ -66,16 +71,18 @@ pub fn identity(properties: &Properties) -> Result<Option<Identity>, StoreError>
         }
         (Some(path), None) => {
             let password = get(properties, "ssl.keystore.password");
-            (path.to_owned(), load(path, get(properties, "ssl.keystore.type"), password, key_password, "keystore")?)
+            (path.to_owned(), load(path, get(properties, "ssl.keystore.type"), password, keys, "keystore")?)
         }
     };
-    match store.identities.into_iter().find(|identity| !identity.chain.is_empty()) {
-        Some(Identity { chain, key }) => {
-            let key = completed(&key, &chain[0]).unwrap_or(key);
-            Ok(Some(Identity { chain, key }))
-        }
-        None => Err(StoreError(format!("{name} holds no private key with its certificate"))),
+    let complete = |Identity { chain, key }| {
+        let key = completed(&key, chain.first()?).unwrap_or(key);
+        Some(Identity { chain, key })
+    };
+    let identities: Vec<Identity> = store.identities.into_iter().filter_map(complete).collect();
+    if identities.is_empty() {
+        return Err(StoreError(format!("{name} holds no private key with its certificate")));
     }
+    Ok(identities)
 }
 
 /// A PKCS8 key of an elliptic curve with the public key that its certificate has. Java leaves it out, and the library
@@ -108,7 +115,7 @@ fn load(
     path: &str,
     kind: Option<&str>,
     password: Option<&str>,
-    key_password: Option<&str>,
+    keys: Keys<'_>,
     role: &str,
 ) -> Result<Store, StoreError> {
     let bytes = std::fs::read(Path::new(path)).map_err(|error| {
@@ -121,12 +128,12 @@ fn load(
     let is_pem = pem[..pem.floor_char_boundary(1 << 16)].contains("-----BEGIN ");
     // Java reads JKS and PKCS12 under each other's name, but PEM only under its own.
     match kind.map(str::to_ascii_uppercase).as_deref() {
-        Some("PEM") => from_pem(&pem, key_password),
-        None | Some("JKS" | "PKCS12") if bytes.starts_with(&jks::MAGIC) => jks::read(&bytes, password, key_password),
+        Some("PEM") => from_pem(&pem, keys),
+        None | Some("JKS" | "PKCS12") if bytes.starts_with(&jks::MAGIC) => jks::read(&bytes, password, keys),
         None | Some("JKS" | "PKCS12") if is_pem => {
             return Err(StoreError(format!("{path} is PEM; say so with ssl.{role}.type=PEM")));
         }
-        None | Some("JKS" | "PKCS12") => pkcs12::read(&bytes, password, key_password),
+        None | Some("JKS" | "PKCS12") => pkcs12::read(&bytes, password, keys),
         Some(other) => {
             let text = format!("ssl.{role}.type={other} is not supported: it is one of JKS, PKCS12, PEM");
             return Err(StoreError(text));
@@ -135,21 +142,23 @@ fn load(
     .map_err(|error| wrong(&format!("the {role} {path}"), &error))
 }
 
-fn from_pem(text: &str, key_password: Option<&str>) -> Result<Store, PbeError> {
+fn from_pem(text: &str, keys: Keys<'_>) -> Result<Store, PbeError> {
     let mut store = Store::default();
-    let mut keys = Vec::new();
+    let mut found = Vec::new();
     for (label, der) in pem::blocks(text)? {
-        match label.as_str() {
-            "CERTIFICATE" => store.trusted.push(der),
-            "PRIVATE KEY" | "RSA PRIVATE KEY" | "EC PRIVATE KEY" => keys.push(der),
-            "ENCRYPTED PRIVATE KEY" => keys.push(pbe::decrypt_key(&der, key_password.ok_or(PbeError::Password)?)?),
+        match (label.as_str(), keys) {
+            ("CERTIFICATE", _) => store.trusted.push(der),
+            ("PRIVATE KEY" | "RSA PRIVATE KEY" | "EC PRIVATE KEY", _) => found.push(der),
+            ("ENCRYPTED PRIVATE KEY", Keys::Read(password)) => {
+                found.push(pbe::decrypt_key(&der, password.ok_or(PbeError::Password)?)?);
+            }
             _ => {}
         }
     }
-    if store.trusted.is_empty() && keys.is_empty() {
+    if store.trusted.is_empty() && found.is_empty() {
         return Err(Damaged.into());
     }
-    store.identities = keys.into_iter().map(|key| Identity { chain: store.trusted.clone(), key }).collect();
+    store.identities = found.into_iter().map(|key| Identity { chain: store.trusted.clone(), key }).collect();
     Ok(store)
 }
 

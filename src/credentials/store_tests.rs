@@ -84,8 +84,8 @@ fn damaged_stores_never_panic() {
     for name in ["client.p12", "client.jks", "old.p12"] {
         let bytes = std::fs::read(fixture(name)).unwrap();
         let read = |bytes: &[u8]| match name {
-            "client.jks" => jks::read(bytes, None, Some("keypass1")).is_ok(),
-            _ => pkcs12::read(bytes, Some("changeit"), None).is_ok(),
+            "client.jks" => jks::read(bytes, None, Keys::Read(Some("keypass1"))).is_ok(),
+            _ => pkcs12::read(bytes, Some("changeit"), Keys::Read(None)).is_ok(),
         };
         for len in (0..bytes.len()).step_by(7) {
             assert!(!read(&bytes[..len]), "{name} cut to {len}");
@@ -107,7 +107,7 @@ fn damaged_stores_never_panic() {
 #[test]
 fn certificates_say_what_they_are_for() {
     let text = std::fs::read_to_string(fixture("broker.pem")).unwrap();
-    let store = from_pem(&text, None).unwrap();
+    let store = from_pem(&text, Keys::Read(None)).unwrap();
     let own = crate::Certificate::parse(&store.identities[0].chain[0]).unwrap();
     assert_eq!((own.subject.as_str(), own.issuer.as_str()), ("CN=broker, O=Test", "CN=TestCA"));
     assert!(own.is_for("localhost") && own.is_for("127.0.0.1") && !own.is_for("broker"));

@@ -4,17 +4,16 @@ use std::fmt;
 use std::sync::Arc;
 
 use parking_lot::Mutex;
+use rustls::client::Resumption;
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
-use rustls::client::{Resumption, verify_server_cert_signed_by_trust_anchor};
-use rustls::crypto::{CryptoProvider, verify_tls12_signature, verify_tls13_signature};
-use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName, UnixTime};
-use rustls::server::ParsedCertificate;
-use rustls::{CertificateError, DigitallySignedStruct, OtherError, RootCertStore, SignatureScheme};
+use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
+use rustls::{CertificateError, DigitallySignedStruct, OtherError, SignatureScheme};
 use tokio::net::TcpStream;
 use tokio_rustls::client::TlsStream;
 
 use crate::{ClientError, Properties, Result};
-use logbus_credentials::{Certificate, moment, pem, protocols, store};
+use logbus_credentials::tls::{self, KeyManager, Rejection, RejectionKind, Role, TrustManager, describe_error};
+use logbus_credentials::{Certificate, pem, protocols, store};
 
 /// Where systems keep the authorities that everybody trusts.
 const SYSTEM_ROOTS: &[&str] = &[
@@ -112,47 +111,7 @@ impl Tls {
     }
 
     fn config(properties: &Properties) -> Result<Arc<rustls::ClientConfig>> {
-        let provider = protocols::provider(properties.get("ssl.cipher.suites").unwrap_or_default())?;
-        let versions = protocols::versions(properties.get("ssl.enabled.protocols").unwrap_or("TLSv1.2,TLSv1.3"))?;
-        let trusted = match store::trusted(properties.raw())? {
-            Some(trusted) => trusted,
-            None => system_roots()?,
-        };
-        let mut roots = RootCertStore::empty();
-        let (added, _) =
-            roots.add_parsable_certificates(trusted.iter().map(|der| CertificateDer::from(der.as_slice())));
-        if added == 0 {
-            return Err(ClientError::Security("none of the trusted certificates can be read".into()));
-        }
-        let check_host = match properties.get("ssl.endpoint.identification.algorithm") {
-            None => true,
-            Some("") => false,
-            Some(name) if name.eq_ignore_ascii_case("https") => true,
-            Some(other) => {
-                return Err(ClientError::Security(format!(
-                    "ssl.endpoint.identification.algorithm={other} is not supported: it is https, or empty for no check"
-                )));
-            }
-        };
-        let checker = Arc::new(Checker { roots, trusted, check_host, provider: Arc::clone(&provider) });
-        let builder = rustls::ClientConfig::builder_with_provider(provider)
-            .with_protocol_versions(&versions)
-            .map_err(|error| ClientError::Security(format!("TLS cannot be set up: {error}")))?
-            .dangerous()
-            .with_custom_certificate_verifier(checker as Arc<dyn ServerCertVerifier>);
-        let mut config = match store::identity(properties.raw())? {
-            None => builder.with_no_client_auth(),
-            Some(identity) => {
-                let key = PrivateKeyDer::try_from(identity.key)
-                    .map_err(|error| ClientError::Security(format!("the private key cannot be used: {error}")))?;
-                let chain = identity.chain.into_iter().map(CertificateDer::from).collect();
-                builder.with_client_auth_cert(chain, key).map_err(|error| {
-                    ClientError::Security(format!("the private key and its certificate cannot be used: {error}"))
-                })?
-            }
-        };
-        config.resumption = Resumption::disabled();
-        Ok(Arc::new(config))
+        client_config(properties, Roots::TrustStore).map(Arc::new)
     }
 
     /// Shakes hands with a listener that has `server`, in memory: whether each would believe the other.
@@ -180,6 +139,47 @@ impl Tls {
         let connector = tokio_rustls::TlsConnector::from(Arc::clone(&self.config.lock()));
         connector.connect(name, socket).await.map_err(|error| TlsFailure::of(&error))
     }
+}
+
+/// The CAs to trust when a trust store is configured. Without one, the system's are trusted.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Roots {
+    TrustStore,
+    TrustStoreAndSystem,
+}
+
+/// Builds a client configuration from the `ssl.*` settings.
+pub(super) fn client_config(properties: &Properties, roots: Roots) -> Result<rustls::ClientConfig> {
+    let provider = protocols::provider(properties.get("ssl.cipher.suites").unwrap_or_default())?;
+    let versions = protocols::versions(properties.get("ssl.enabled.protocols").unwrap_or("TLSv1.2,TLSv1.3"))?;
+    let trusted = match store::trusted(properties.raw())? {
+        // A system without a CA bundle has none to add.
+        Some(trusted) if roots == Roots::TrustStoreAndSystem => [trusted, system_roots().unwrap_or_default()].concat(),
+        Some(trusted) => trusted,
+        None => system_roots()?,
+    };
+    let trust = TrustManager::new(trusted)?;
+    let check_host = match properties.get("ssl.endpoint.identification.algorithm") {
+        None => true,
+        Some("") => false,
+        Some(name) if name.eq_ignore_ascii_case("https") => true,
+        Some(other) => {
+            return Err(ClientError::Security(format!(
+                "ssl.endpoint.identification.algorithm={other} is not supported: it is https, or empty for no check"
+            )));
+        }
+    };
+    let builder = rustls::ClientConfig::builder_with_provider(provider)
+        .with_protocol_versions(&versions)
+        .map_err(|error| ClientError::Security(format!("TLS cannot be set up: {error}")))?
+        .dangerous()
+        .with_custom_certificate_verifier(Arc::new(Checker { trust, check_host }));
+    let mut config = match KeyManager::from_properties(properties.raw(), Role::Client)? {
+        None => builder.with_no_client_auth(),
+        Some(keys) => builder.with_client_cert_resolver(Arc::new(keys)),
+    };
+    config.resumption = Resumption::disabled();
+    Ok(config)
 }
 
 /// Brings what one side says to the other.
@@ -226,8 +226,14 @@ impl TlsFailure {
             }
             rustls::Error::InvalidMessage(_) => TlsFailure::NotTls,
             rustls::Error::AlertReceived(alert) => TlsFailure::Refused(alert_words(*alert)),
-            other => TlsFailure::Other(other.to_string()),
+            other => TlsFailure::Other(describe_error(other)),
         }
+    }
+
+    /// Describes a failed handshake with any peer, for the log of a server.
+    pub fn describe(error: &std::io::Error) -> String {
+        let tls = error.get_ref().and_then(|inner| inner.downcast_ref::<rustls::Error>());
+        tls.map_or_else(|| error.to_string(), describe_error)
     }
 
     /// What the operator can do about it.
@@ -248,7 +254,7 @@ impl TlsFailure {
                     .into(),
                 ProblemKind::Other => "`openssl s_client -connect HOST:PORT -showcerts` shows the certificate".into(),
             },
-            TlsFailure::Refused(words) if words.contains("certificate") => {
+            TlsFailure::Refused(words) if words.contains("certificate") || words == "unknown ca" => {
                 "the listener wants a certificate of the client: ssl.keystore.location, signed by whom the broker trusts"
                     .into()
             }
@@ -289,61 +295,18 @@ fn system_roots() -> Result<Vec<Vec<u8>>> {
 /// Checks certificates as Java does: what stands in the trust store is trusted as it is, anything else by its chain.
 #[derive(Debug)]
 struct Checker {
-    roots: RootCertStore,
-    trusted: Vec<Vec<u8>>,
+    trust: TrustManager,
     check_host: bool,
-    provider: Arc<CryptoProvider>,
 }
 
-impl Checker {
-    fn check_chain(&self, own: &CertificateDer<'_>, chain: &[CertificateDer<'_>], now: UnixTime) -> Result<(), Bad> {
-        if self.trusted.iter().any(|der| der.as_slice() == own.as_ref()) {
-            return Ok(());
-        }
-        let algorithms = self.provider.signature_verification_algorithms.all;
-        let parsed = ParsedCertificate::try_from(own)?;
-        verify_server_cert_signed_by_trust_anchor(&parsed, &self.roots, chain, now, algorithms)?;
-        Ok(())
-    }
-}
-
-/// What rustls says to a chain.
-type Bad = rustls::Error;
-
-fn problem(error: Bad, own: &[u8], chain: &[CertificateDer<'_>], now: UnixTime) -> CertificateProblem {
-    let certificate = Certificate::parse(own).ok();
-    let about = certificate.as_ref().map_or_else(
-        || "the broker's certificate".to_owned(),
-        |c| format!("the certificate of {}", if c.subject.is_empty() { "the broker" } else { &c.subject }),
-    );
-    let is_over = |c: &Certificate| c.not_after < now.as_secs() as i64;
-    // The one that has expired may be another one of the chain.
-    let old = chain.iter().filter_map(|der| Certificate::parse(der).ok()).find(is_over);
-    let (kind, text) = match error {
-        rustls::Error::InvalidCertificate(CertificateError::Expired | CertificateError::ExpiredContext { .. }) => {
-            match (&certificate, old) {
-                (Some(c), _) if is_over(c) => (ProblemKind::Expired, format!("{about} expired at {}", c.expiry())),
-                (_, Some(c)) => {
-                    (ProblemKind::Expired, format!("the certificate of {} expired at {}", c.subject, c.expiry()))
-                }
-                _ => (ProblemKind::Expired, format!("a certificate in the chain of {about} has expired")),
-            }
-        }
-        rustls::Error::InvalidCertificate(
-            CertificateError::NotValidYet | CertificateError::NotValidYetContext { .. },
-        ) => {
-            let from = certificate.map_or_else(String::new, |c| format!(" before {}", moment(c.not_before)));
-            (ProblemKind::NotYetValid, format!("{about} is not valid{from}"))
-        }
-        rustls::Error::InvalidCertificate(CertificateError::UnknownIssuer) => {
-            let by = certificate.map(|c| if c.issuer == c.subject { "itself".to_owned() } else { c.issuer });
-            let by = by.map_or_else(String::new, |by| format!(" (signed by {by})"));
-            (ProblemKind::Untrusted, format!("{about}{by} is not signed by anybody who is trusted"))
-        }
-        rustls::Error::InvalidCertificate(other) => (ProblemKind::Other, format!("{about} cannot be used: {other}")),
-        other => (ProblemKind::Other, format!("{about} cannot be used: {other}")),
+fn problem(rejection: Rejection) -> CertificateProblem {
+    let kind = match rejection.kind {
+        RejectionKind::Untrusted => ProblemKind::Untrusted,
+        RejectionKind::Expired(_) => ProblemKind::Expired,
+        RejectionKind::NotYetValid(_) => ProblemKind::NotYetValid,
+        RejectionKind::Other => ProblemKind::Other,
     };
-    CertificateProblem { kind, text }
+    CertificateProblem { kind, text: rejection.text }
 }
 
 fn refuse(problem: CertificateProblem) -> rustls::Error {
@@ -359,7 +322,7 @@ impl ServerCertVerifier for Checker {
         _ocsp: &[u8],
         now: UnixTime,
     ) -> Result<ServerCertVerified, rustls::Error> {
-        self.check_chain(own, chain, now).map_err(|error| refuse(problem(error, own, chain, now)))?;
+        self.trust.verify(own, chain, Role::Server, now).map_err(|rejection| refuse(problem(rejection)))?;
         let host = name.to_str();
         if self.check_host {
             let kind = ProblemKind::WrongName;
@@ -384,7 +347,7 @@ impl ServerCertVerifier for Checker {
         certificate: &CertificateDer<'_>,
         signed: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, rustls::Error> {
-        verify_tls12_signature(message, certificate, signed, &self.provider.signature_verification_algorithms)
+        tls::verify_tls12_signature(message, certificate, signed)
     }
 
     fn verify_tls13_signature(
@@ -393,10 +356,14 @@ impl ServerCertVerifier for Checker {
         certificate: &CertificateDer<'_>,
         signed: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, rustls::Error> {
-        verify_tls13_signature(message, certificate, signed, &self.provider.signature_verification_algorithms)
+        tls::verify_tls13_signature(message, certificate, signed)
     }
 
     fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
-        self.provider.signature_verification_algorithms.supported_schemes()
+        tls::supported_schemes()
     }
 }
+
+#[cfg(test)]
+#[path = "tls_tests.rs"]
+mod tests;

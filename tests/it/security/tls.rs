@@ -1,6 +1,7 @@
 //! TLS on listeners: other people's clients, certificates on both sides, what ends a handshake, and three nodes that speak
 //! nothing else.
 
+mod compat;
 mod rotation;
 
 use std::fs;

@@ -21,6 +21,7 @@ pub(super) use self::kernel::KernelStream;
 pub use self::kernel::KernelTls;
 use super::outbox::{Outbox, Progress, TURN};
 use super::transport::Transport;
+use logbus_credentials::tls::describe_error;
 
 /// Bytes of answers that are sealed at a time. As much may wait for a client that does not read.
 const PIECE: usize = 64 * 1024;
@@ -97,12 +98,17 @@ pub(super) fn reason_of(error: &io::Error) -> String {
         rustls::Error::NoCertificatesPresented => {
             "the client has shown no certificate, and ssl.client.auth=required".to_owned()
         }
-        rustls::Error::AlertReceived(alert) => format!("the client broke it off: {alert:?}"),
-        rustls::Error::InvalidCertificate(why) => format!("the client's certificate is not good: {why}"),
-        rustls::Error::PeerIncompatible(why) => {
-            format!("the client offers nothing that ssl.enabled.protocols and ssl.cipher.suites allow: {why:?}")
+        rustls::Error::AlertReceived(_) => format!("the client broke it off: {}", describe_error(tls)),
+        rustls::Error::InvalidCertificate(_) => {
+            format!("the client's certificate is not good: {}", describe_error(tls))
         }
-        other => other.to_string(),
+        rustls::Error::PeerIncompatible(_) => {
+            format!(
+                "the client offers nothing that ssl.enabled.protocols and ssl.cipher.suites allow: {}",
+                describe_error(tls)
+            )
+        }
+        other => describe_error(other),
     }
 }
 
