@@ -202,7 +202,7 @@ impl Connection {
         connection.versions = Arc::new(BrokerVersions::of(versions));
         if own.is_none()
             && let Some(sasl) = &config.security.sasl
-            && let Some(lifetime) = sasl.authenticate(&connection).await?
+            && let Some(lifetime) = sasl.authenticate_within(&connection, config.api_timeout).await?
         {
             // A little early, so that no request meets a broker that has just stopped to believe us.
             let _ = connection.shared.expires.set(Instant::now() + lifetime * 9 / 10);

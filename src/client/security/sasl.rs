@@ -188,6 +188,15 @@ impl Sasl {
 
     /// Authenticates to a broker; gives the time for which that holds, if it is limited (KIP-368).
     pub async fn authenticate(&self, broker: &impl Carrier) -> Result<Option<Duration>> {
+        self.authenticate_within(broker, Duration::MAX).await
+    }
+
+    /// Authenticates like [`Sasl::authenticate`], and waits at most `timeout` for an identity provider.
+    pub(crate) async fn authenticate_within(
+        &self,
+        broker: &impl Carrier,
+        timeout: Duration,
+    ) -> Result<Option<Duration>> {
         let failed = |failure: SaslFailure| ClientError::Sasl {
             broker: broker.address().to_owned(),
             mechanism: self.mechanism(),
@@ -227,7 +236,7 @@ impl Sasl {
                 lifetime
             }
             Credentials::Bearer(tokens) => {
-                let message = tokens.message().await.map_err(ClientError::Security)?;
+                let message = tokens.message(timeout).await.map_err(ClientError::Security)?;
                 let (answer, lifetime) = step(message).await?;
                 if !answer.is_empty() {
                     // The broker has said what is wrong; the no itself comes for this message (RFC 7628, 3.2.3).

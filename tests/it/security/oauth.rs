@@ -6,3 +6,4 @@ mod kafka;
 mod names;
 pub mod provider;
 mod tools;
+mod transport;

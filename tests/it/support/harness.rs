@@ -30,6 +30,10 @@ pub fn logbus(args: impl IntoIterator<Item = impl AsRef<OsStr>>) -> Command {
     command.env("LOGBUS_UNDO_DIR", format!("{}/undo-{}", env!("CARGO_TARGET_TMPDIR"), std::process::id()));
     // The profiles of whoever runs the tests are none of their business.
     command.env("XDG_CONFIG_HOME", "/dev/null/config");
+    // Mock servers are on loopback, and must not be reached through the developer's proxy.
+    for name in ["http_proxy", "https_proxy", "all_proxy", "no_proxy"] {
+        command.env_remove(name).env_remove(name.to_ascii_uppercase());
+    }
     command
 }
 

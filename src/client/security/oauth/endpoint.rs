@@ -99,12 +99,15 @@ impl Endpoint {
     }
 
     /// The token to log in with. Who comes while the first is fetched waits for that; later ones are fetched while the last
-    /// is still good, and nobody waits.
+    /// is still good, and nobody waits. `timeout` bounds the wait, including retries.
     ///
     /// # Errors
     /// Why there is none, in words.
-    pub async fn token(self: &Arc<Endpoint>) -> std::result::Result<String, String> {
-        let mut held = self.held.lock().await;
+    pub async fn token(self: &Arc<Endpoint>, timeout: Duration) -> std::result::Result<String, String> {
+        let started = Instant::now();
+        let failed = |why: String| format!("cannot get a token from {}: {why}", self.http);
+        let held = tokio::time::timeout(timeout, self.held.lock()).await;
+        let mut held = held.map_err(|_| failed(timed_out(None, timeout)))?;
         let now = TimestampMs::now();
         match &mut *held {
             Some(Ok(token)) if now < token.expires => {
@@ -112,7 +115,7 @@ impl Endpoint {
                     token.renew = now + REST.as_millis() as i64;
                     let own = Arc::clone(self);
                     tokio::spawn(async move {
-                        if let Ok(next) = own.fetch().await {
+                        if let Ok(next) = own.fetch(&mut None).await {
                             *own.held.lock().await = Some(Ok(next));
                         }
                     });
@@ -122,36 +125,38 @@ impl Endpoint {
             Some(Err(failure)) if Instant::now() < failure.until => return Err(failure.why.clone()),
             _ => {}
         }
-        let fetched = self.fetch().await.map_err(|why| Failure {
-            why: format!("cannot get a token from {}: {why}", self.http),
-            until: Instant::now() + REST,
-        });
+        let mut first_error = None;
+        let fetched =
+            tokio::time::timeout(timeout.saturating_sub(started.elapsed()), self.fetch(&mut first_error)).await;
+        let fetched = fetched.unwrap_or_else(|_| Err(timed_out(first_error, timeout)));
+        // A timeout is remembered too, or each further connection of a command would wait for as long again.
+        let fetched = fetched.map_err(|why| Failure { why: failed(why), until: Instant::now() + REST });
         let answer = fetched.as_ref().map(|token| token.text.clone()).map_err(|failure| failure.why.clone());
         *held = Some(fetched);
         answer
     }
 
-    async fn fetch(&self) -> std::result::Result<Token, String> {
+    /// Requests a token with retries. `first` keeps the first error for a caller that stops waiting.
+    async fn fetch(&self, first: &mut Option<String>) -> std::result::Result<Token, String> {
         let form = self.grant.form(TimestampMs::now())?;
         let mut retries = Retries::new(self.backoff, self.backoff_max, TimestampMs::steady().0);
-        let mut first = None;
         let answer = loop {
-            let (why, is_final) = match self.http.ask(Some(&form)).await {
+            let (why, is_final) = match self.http.request(Some(&form)).await {
                 Ok(answer) if matches!(answer.status, 200 | 201) && !answer.body.is_empty() => break answer.body,
                 Ok(answer) => {
                     let mut why = format!("it answered {}", answer.status);
-                    if let Some(to) = answer.location {
-                        why.push_str(&format!(" and names {to}, which is not followed"));
-                    }
                     let reason = request::reason(&answer.body);
                     if !reason.is_empty() {
                         why.push_str(&format!(": {reason}"));
                     }
                     (why, request::is_final(answer.status))
                 }
-                Err(why) => (why, false),
+                Err(error) => (error.message, error.is_permanent),
             };
-            let pause = if is_final { None } else { retries.pause(TimestampMs::steady().0) };
+            if is_final {
+                return Err(why);
+            }
+            let pause = retries.pause(TimestampMs::steady().0);
             let first = first.get_or_insert(why);
             match pause {
                 Some(pause) => tokio::time::sleep(Duration::from_millis(pause.unsigned_abs())).await,
@@ -163,6 +168,14 @@ impl Endpoint {
             .map_err(|why| format!("its token cannot be used: {why}"))?;
         let renew = self.renewal.at(&bearer, TimestampMs::now(), chance());
         Ok(Token { text, renew, expires: bearer.expires })
+    }
+}
+
+fn timed_out(first_error: Option<String>, timeout: Duration) -> String {
+    let timeout = humantime::format_duration(timeout);
+    match first_error {
+        Some(error) => format!("{error} (retried for {timeout})"),
+        None => format!("no answer within {timeout}"),
     }
 }
 

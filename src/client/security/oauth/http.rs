@@ -1,24 +1,23 @@
-//! HTTP as identity providers are asked with it: one request on a connection of its own, and a short answer.
+//! HTTP requests to an identity provider: trust, timeouts, redirects and the response size limit.
 
 use std::collections::BTreeMap;
-use std::future::Future;
-use std::pin::pin;
+use std::error::Error;
+use std::sync::OnceLock;
 use std::time::Duration;
 
-use http_body_util::{BodyExt as _, Full, Limited};
-use hyper::body::Bytes;
-use hyper::header::{ACCEPT, AUTHORIZATION, CACHE_CONTROL, CONTENT_TYPE, HOST, LOCATION, USER_AGENT};
-use hyper::{Request, Uri};
-use hyper_util::rt::TokioIo;
-use tokio::io::{AsyncRead, AsyncWrite};
-use tokio::net::TcpStream;
+use reqwest::header::{ACCEPT, AUTHORIZATION, CACHE_CONTROL, CONTENT_TYPE, LOCATION};
+use reqwest::{Client, Url, redirect};
 
-use crate::security::{ProblemKind, Tls, TlsFailure};
+use super::proxy::Proxies;
+use crate::security::TlsFailure;
+use crate::security::sasl::java_property;
+use crate::security::tls::{self, Roots};
 use crate::{ClientError, Properties, Result};
 use logbus_credentials::oauth::request::Form;
+use logbus_credentials::protocols;
 
-/// The longest answer that is read.
-const LONGEST: usize = 1 << 20;
+const MAX_RESPONSE_BYTES: usize = 1 << 20;
+const MAX_REDIRECTS: usize = 5;
 
 /// Settings that say whom to trust, and with which versions of TLS.
 const TRUST: &[&str] = &[
@@ -31,30 +30,41 @@ const TRUST: &[&str] = &[
 
 /// An endpoint, and how it is reached.
 pub struct Http {
-    uri: Uri,
-    /// `host:port` to connect to.
-    address: String,
-    /// Whom to trust, tried in this order; empty without TLS.
-    trust: Vec<Tls>,
+    url: Url,
+    /// An `http` endpoint works without usable trust settings, until it redirects to `https`.
+    tls: std::result::Result<rustls::ClientConfig, String>,
+    proxies: Proxies,
     connect_timeout: Duration,
     read_timeout: Duration,
+    /// Built by the first request.
+    client: OnceLock<std::result::Result<Client, String>>,
 }
 
 /// The address without what may be secret in it.
 impl std::fmt::Display for Http {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        write!(f, "{}://{}{}", self.uri.scheme_str().unwrap_or_default(), self.host(), self.uri.path())
+        f.write_str(&printable(&self.url))
     }
 }
 
-/// What came back.
-pub struct Answer {
+/// The response at the end of any redirects.
+pub struct Response {
     /// The status.
     pub status: u16,
     /// The body.
     pub body: Vec<u8>,
-    /// Where else to ask.
-    pub location: Option<String>,
+}
+
+/// Why there is no response.
+pub struct HttpError {
+    /// The cause.
+    pub message: String,
+    /// Whether a retry would fail in the same way.
+    pub is_permanent: bool,
+}
+
+fn permanent(message: String) -> HttpError {
+    HttpError { message, is_permanent: true }
 }
 
 impl Http {
@@ -72,14 +82,12 @@ impl Http {
         options: &BTreeMap<String, String>,
     ) -> Result<Http> {
         let wrong = |why: &str| ClientError::Security(format!("{name}={url} is no address to ask: {why}"));
-        let uri: Uri = url.parse().map_err(|error: hyper::http::uri::InvalidUri| wrong(&error.to_string()))?;
-        let is_secure = match uri.scheme_str() {
-            Some("https") => true,
-            Some("http") => false,
+        let url = Url::parse(url).map_err(|error| wrong(&error.to_string()))?;
+        let tls = match url.scheme() {
+            "https" => Ok(trust(get, options)?),
+            "http" => trust(get, options).map_err(|error| error.to_string()),
             _ => return Err(wrong("only http, https and file are supported")),
         };
-        let host = uri.host().filter(|host| !host.is_empty()).ok_or_else(|| wrong("it has no host"))?;
-        let address = format!("{host}:{}", uri.port_u16().unwrap_or(if is_secure { 443 } else { 80 }));
         let time = |name: &str, default: Duration| match get(name) {
             None => Ok(default),
             Some(text) => text
@@ -88,134 +96,195 @@ impl Http {
                 .map_err(|_| ClientError::Config(format!("{name}={text} is not a number that fits"))),
         };
         Ok(Http {
-            trust: if is_secure { trust(get, options)? } else { Vec::new() },
+            url,
+            tls,
+            proxies: Proxies::from_system_properties(&java_property)?,
             connect_timeout: time("sasl.login.connect.timeout.ms", Duration::from_secs(10))?,
             read_timeout: time("sasl.login.read.timeout.ms", Duration::from_secs(30))?,
-            uri,
-            address,
+            client: OnceLock::new(),
         })
     }
 
-    /// Posts a form, or reads what is there without one.
+    /// Posts a form, or sends a GET without one, and follows redirects.
     ///
     /// # Errors
-    /// Why there is no answer, in words.
-    pub async fn ask(&self, form: Option<&Form>) -> std::result::Result<Answer, String> {
-        let mut failure = None;
-        for tls in self.trust.iter().map(Some).chain(self.trust.is_empty().then_some(None)) {
-            let socket = self.connect().await?;
-            let Some(tls) = tls else { return self.exchange(socket, form).await };
-            match self.within(self.connect_timeout, tls.connect(&self.address, socket)).await? {
-                Ok(stream) => return self.exchange(stream, form).await,
-                // Another one may be trusted to vouch for it. Nothing was said to it yet.
-                Err(TlsFailure::Certificate(problem)) if problem.kind == ProblemKind::Untrusted => {
-                    failure = Some(problem.text);
-                }
-                Err(other) => return Err(tls_words(&other)),
-            }
-        }
-        Err(failure.unwrap_or_default())
-    }
-
-    /// As the address has it, with a port if that is named.
-    fn host(&self) -> &str {
-        let host = self.uri.authority().map_or("", |authority| authority.as_str());
-        host.rsplit_once('@').map_or(host, |(_, host)| host)
-    }
-
-    async fn connect(&self) -> std::result::Result<TcpStream, String> {
-        self.within(self.connect_timeout, TcpStream::connect(&self.address)).await?.map_err(|error| {
-            let text = error.to_string();
-            text.split(" (os error").next().unwrap_or(&text).to_lowercase()
+    /// If there is no complete response within `sasl.login.read.timeout.ms`, or a redirect is unsafe.
+    pub async fn request(&self, form: Option<&Form>) -> std::result::Result<Response, HttpError> {
+        tokio::time::timeout(self.read_timeout, Box::pin(self.follow(form))).await.unwrap_or_else(|_| {
+            let message = format!("no answer within {}", humantime::format_duration(self.read_timeout));
+            Err(HttpError { message, is_permanent: false })
         })
     }
 
-    async fn within<T>(&self, time: Duration, work: impl Future<Output = T>) -> std::result::Result<T, String> {
-        let late = |_| format!("no answer within {}", humantime::format_duration(time));
-        tokio::time::timeout(time, work).await.map_err(late)
+    /// Follows redirects itself: `reqwest` would repeat the body, which may hold an assertion, to another origin.
+    async fn follow(&self, mut form: Option<&Form>) -> std::result::Result<Response, HttpError> {
+        let mut url = self.url.clone();
+        for _ in 0..=MAX_REDIRECTS {
+            let response = self.send(&url, form).await?;
+            let status = response.status().as_u16();
+            let location = response.headers().get(LOCATION).filter(|_| matches!(status, 301..=303 | 307 | 308));
+            let Some(location) = location else {
+                return Ok(Response { status, body: self.read_body(response, &url).await? });
+            };
+            url = redirect_target(&url, &String::from_utf8_lossy(location.as_bytes()), form.is_some())
+                .map_err(permanent)?;
+            // 303 points to the result of the request (RFC 9110, 15.4.4).
+            form = form.filter(|_| status != 303);
+        }
+        Err(permanent(format!("it redirects more than {MAX_REDIRECTS} times; configure the final URL")))
     }
 
-    async fn exchange<S>(&self, stream: S, form: Option<&Form>) -> std::result::Result<Answer, String>
-    where
-        S: AsyncRead + AsyncWrite + Unpin + Send,
-    {
-        let words = |error: hyper::Error| error.to_string();
-        let request = self.request(form)?;
-        let (mut sender, connection) =
-            hyper::client::conn::http1::handshake(TokioIo::new(stream)).await.map_err(words)?;
-        let work = async {
-            let answer = sender.send_request(request).await.map_err(words)?;
-            let status = answer.status().as_u16();
-            let location = answer.headers().get(LOCATION).and_then(|to| to.to_str().ok()).map(str::to_owned);
-            let body = Limited::new(answer.into_body(), LONGEST).collect().await.map_err(|error| error.to_string())?;
-            Ok(Answer { status, body: body.to_bytes().to_vec(), location })
-        };
-        let (mut work, connection) = (pin!(work), pin!(connection));
-        let both = async {
-            tokio::select! {
-                biased;
-                answer = &mut work => answer,
-                // What came before its end is still to be read.
-                _ = connection => work.await,
+    async fn send(&self, url: &Url, form: Option<&Form>) -> std::result::Result<reqwest::Response, HttpError> {
+        if let ("https", Err(error)) = (url.scheme(), &self.tls) {
+            return Err(permanent(error.clone()));
+        }
+        let client =
+            self.client.get_or_init(|| self.build_client()).as_ref().map_err(|error| permanent(error.clone()))?;
+        // `reqwest` would turn user information into a second Authorization header. These fail only for URLs without a host.
+        let mut target = url.clone();
+        let _ = (target.set_username(""), target.set_password(None));
+        let mut request = match form {
+            None => client.get(target),
+            Some(form) => {
+                client.post(target).header(CONTENT_TYPE, "application/x-www-form-urlencoded").body(form.body.clone())
             }
         };
-        self.within(self.read_timeout, both).await?
+        if let Some(authorization) = form.and_then(|form| form.authorization.as_deref()) {
+            request = request.header(AUTHORIZATION, authorization);
+        }
+        let request = request.header(ACCEPT, "application/json").header(CACHE_CONTROL, "no-cache");
+        request.send().await.map_err(|error| self.describe(&error, url))
     }
 
-    fn request(&self, form: Option<&Form>) -> std::result::Result<Request<Full<Bytes>>, String> {
-        let target = self.uri.path_and_query().map_or("/", |target| target.as_str());
-        let mut request = Request::builder()
-            .method(if form.is_some() { "POST" } else { "GET" })
-            .uri(target)
-            .header(HOST, self.host())
-            .header(ACCEPT, "application/json")
-            .header(CACHE_CONTROL, "no-cache")
-            .header(USER_AGENT, concat!("logbus/", env!("CARGO_PKG_VERSION")));
-        if form.is_some() {
-            request = request.header(CONTENT_TYPE, "application/x-www-form-urlencoded");
+    async fn read_body(&self, mut response: reqwest::Response, url: &Url) -> std::result::Result<Vec<u8>, HttpError> {
+        let mut body = Vec::new();
+        while let Some(chunk) = response.chunk().await.map_err(|error| self.describe(&error, url))? {
+            if body.len() + chunk.len() > MAX_RESPONSE_BYTES {
+                return Err(permanent(
+                    "length limit exceeded: the response is larger than 1 MiB; check the URL".into(),
+                ));
+            }
+            body.extend_from_slice(&chunk);
         }
-        if let Some(words) = form.and_then(|form| form.authorization.as_deref()) {
-            request = request.header(AUTHORIZATION, words);
+        Ok(body)
+    }
+
+    fn build_client(&self) -> std::result::Result<Client, String> {
+        let tls = self.tls.clone().or_else(|_| trust_nothing())?;
+        let builder = Client::builder()
+            .tls_backend_preconfigured(tls)
+            .user_agent(concat!("logbus/", env!("CARGO_PKG_VERSION")))
+            .connect_timeout(self.connect_timeout)
+            .redirect(redirect::Policy::none())
+            // Requests are minutes apart, and the client may outlive the runtime that opened a connection.
+            .pool_max_idle_per_host(0);
+        self.proxies.apply(builder).build().map_err(|error| format!("cannot create an HTTP client: {error}"))
+    }
+
+    /// Reports the innermost cause. The outer ones say only that a request failed, and print the whole URL.
+    fn describe(&self, error: &reqwest::Error, url: &Url) -> HttpError {
+        let mut cause: &(dyn Error + 'static) = error;
+        while let Some(inner) = inner_error(cause) {
+            cause = inner;
         }
-        let body = form.map(|form| form.body.clone()).unwrap_or_default();
-        request.body(Full::from(body)).map_err(|error| error.to_string())
+        let tls = cause.downcast_ref::<rustls::Error>().map(|tls| TlsFailure::of(&std::io::Error::other(tls.clone())));
+        let is_permanent = matches!(tls, Some(TlsFailure::Certificate(_) | TlsFailure::NotTls));
+        let mut message = match tls {
+            Some(TlsFailure::NotTls) => "it does not speak TLS".to_owned(),
+            Some(TlsFailure::Refused(alert)) => format!("it refused: {alert}"),
+            Some(failure) => failure.to_string(),
+            None if error.is_timeout() => {
+                format!("no connection within {}", humantime::format_duration(self.connect_timeout))
+            }
+            None => {
+                let text = cause.to_string();
+                text.split(" (os error").next().unwrap_or(&text).to_lowercase()
+            }
+        };
+        if *url != self.url {
+            message.push_str(&format!(" (after a redirect to {})", printable(url)));
+        }
+        if let Some(setting) = self.proxies.setting_for(url) {
+            message.push_str(&format!(" ({setting} is set)"));
+        }
+        HttpError { message, is_permanent }
     }
 }
 
-fn trust(get: &dyn Fn(&str) -> Option<String>, options: &BTreeMap<String, String>) -> Result<Vec<Tls>> {
+/// Like `source`, but does not skip the error that an I/O error wraps.
+fn inner_error<'a>(error: &'a (dyn Error + 'static)) -> Option<&'a (dyn Error + 'static)> {
+    match error.downcast_ref::<std::io::Error>() {
+        Some(io) => io.get_ref().map(|inner| inner as &(dyn Error + 'static)),
+        None => error.source(),
+    }
+}
+
+/// Returns a URL without user information and query.
+fn printable(url: &Url) -> String {
+    let port = url.port().map(|port| format!(":{port}")).unwrap_or_default();
+    format!("{}://{}{port}{}", url.scheme(), url.host_str().unwrap_or_default(), url.path())
+}
+
+/// Resolves a `Location` header, and refuses to leave TLS or to carry credentials to another origin.
+fn redirect_target(from: &Url, location: &str, has_credentials: bool) -> std::result::Result<Url, String> {
+    let to = from.join(location).map_err(|error| format!("it redirects to an invalid URL ({error})"))?;
+    if to.scheme() != "https" && to.scheme() != from.scheme() {
+        return Err(format!("it redirects to {}, which is not followed because it is not https", printable(&to)));
+    }
+    if has_credentials && to.origin() != from.origin() {
+        return Err(format!(
+            "it redirects to {}, and credentials are not sent to another origin; configure that URL if you trust it",
+            printable(&to)
+        ));
+    }
+    Ok(to)
+}
+
+fn trust(get: &dyn Fn(&str) -> Option<String>, options: &BTreeMap<String, String>) -> Result<rustls::ClientConfig> {
     let mut own = Properties::default();
     // The provider's name is always checked: `https` says so.
     let of_module =
         options.iter().filter(|(name, _)| name.starts_with("ssl.") && *name != "ssl.endpoint.identification.algorithm");
     of_module.for_each(|(name, value)| own.set(name, value));
     if own.iter().next().is_some() {
-        return Ok(vec![Tls::from_properties(&own)?]);
+        return tls::client_config(&own, Roots::TrustStore);
     }
     for name in TRUST {
         if let Some(value) = get(name).filter(|value| !value.is_empty()) {
             own.set(name, value);
         }
     }
-    let mut all = Vec::new();
-    if own.get("ssl.truststore.location").is_some() || own.get("ssl.truststore.certificates").is_some() {
-        all.push(Tls::from_properties(&own)?);
-        TRUST[..4].iter().for_each(|name| own.remove(name));
-    }
-    match Tls::from_properties(&own) {
-        Ok(system) => all.push(system),
-        // A system without a list of authorities has none to add.
-        Err(_) if !all.is_empty() => {}
-        Err(error) => return Err(error),
-    }
-    Ok(all)
+    tls::client_config(&own, Roots::TrustStoreAndSystem)
 }
 
-/// The same failures as with a broker, said of somebody else.
-fn tls_words(failure: &TlsFailure) -> String {
-    match failure {
-        TlsFailure::NotTls => "it does not speak TLS".into(),
-        TlsFailure::Closed => "it closed the connection during the handshake".into(),
-        TlsFailure::Refused(words) => format!("it refused: {words}"),
-        other => other.to_string(),
+/// `reqwest` needs a TLS configuration even if it never uses it.
+fn trust_nothing() -> std::result::Result<rustls::ClientConfig, String> {
+    let provider = protocols::provider("").map_err(|error| error.to_string())?;
+    let builder = rustls::ClientConfig::builder_with_provider(provider).with_safe_default_protocol_versions();
+    let builder = builder.map_err(|error| error.to_string())?;
+    Ok(builder.with_root_certificates(rustls::RootCertStore::empty()).with_no_client_auth())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn redirects_keep_tls_and_keep_credentials_within_the_origin() {
+        for (from, location, with_credentials, without) in [
+            ("https://idp.example/a", "/b", true, true),
+            ("https://idp.example/a", "https://idp.example:443/b", true, true),
+            ("https://idp.example/a", "https://idp.example:8443/b", false, true),
+            ("https://idp.example/a", "//other.example/b", false, true),
+            ("https://idp.example/a", "https://idp.example@other.example/b", false, true),
+            ("https://idp.example/a", "http://idp.example/b", false, false),
+            ("http://idp.example/a", "https://idp.example/b", false, true),
+            ("http://idp.example/a", "file:///etc/keys", false, false),
+            ("http://idp.example/a", "http://[", false, false),
+        ] {
+            let is_followed =
+                |has_credentials| redirect_target(&from.parse().unwrap(), location, has_credentials).is_ok();
+            assert_eq!((is_followed(true), is_followed(false)), (with_credentials, without), "{from} to {location}");
+        }
     }
 }

@@ -7,10 +7,12 @@ mod endpoint;
 mod grant;
 mod http;
 mod provider_keys;
+mod proxy;
 mod settings;
 mod unsecured;
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use super::jaas::LoginModule;
 use super::sasl::AwsLogin;
@@ -75,9 +77,9 @@ impl Tokens {
         }
     }
 
-    /// The client's message.
-    pub async fn message(&self) -> std::result::Result<Vec<u8>, String> {
-        let token = self.token().await?;
+    /// Returns the client's first message. Waits at most `timeout` for an identity provider, including retries.
+    pub async fn message(&self, timeout: Duration) -> std::result::Result<Vec<u8>, String> {
+        let token = self.token_within(timeout).await?;
         let mut message = format!("n,,\u{1}auth=Bearer {token}\u{1}");
         for (key, value) in &self.extensions {
             message.push_str(&format!("{key}={value}\u{1}"));
@@ -101,13 +103,17 @@ impl Tokens {
     /// # Errors
     /// Why there is none, in words.
     pub async fn token(&self) -> std::result::Result<String, String> {
+        self.token_within(Duration::MAX).await
+    }
+
+    async fn token_within(&self, timeout: Duration) -> std::result::Result<String, String> {
         Ok(match &self.source {
             Source::Unsecured(module) => unsecured::token(module, TimestampMs::now().0)?,
             Source::File(path) => {
                 let text = read_text(path).map_err(|error| format!("cannot read {path}: {}", reason(&error)))?;
                 text.trim().to_owned()
             }
-            Source::Endpoint(endpoint) => endpoint.token().await?,
+            Source::Endpoint(endpoint) => endpoint.token(timeout).await?,
             Source::Aws(login) => login.token().await?,
         })
     }

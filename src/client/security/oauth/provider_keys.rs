@@ -100,7 +100,7 @@ async fn keep(
 }
 
 async fn fetch(http: &Http, checker: &TokenChecker) -> std::result::Result<(), String> {
-    let answer = http.ask(None).await.and_then(|answer| match answer.status {
+    let answer = http.request(None).await.map_err(|error| error.message).and_then(|answer| match answer.status {
         200 => Ok(answer.body),
         status => Err(format!("it answered {status}")),
     });

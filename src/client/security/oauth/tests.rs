@@ -49,7 +49,9 @@ fn provider(answers: Vec<(u16, String)>) -> (u16, Arc<Mutex<Vec<String>>>) {
             }
             seen.lock().push(request);
             let length = body.len();
-            let _ = write!(socket, "HTTP/1.1 {status} X\r\nContent-Length: {length}\r\nLocation: /else\r\n\r\n{body}");
+            // The body of a redirect is also its target.
+            let to = if (300..400).contains(&status) { &body } else { "/else" };
+            let _ = write!(socket, "HTTP/1.1 {status} X\r\nContent-Length: {length}\r\nLocation: {to}\r\n\r\n{body}");
         }
     });
     (port, asked)
@@ -75,10 +77,11 @@ async fn an_unsecured_token_holds_the_claims_of_the_module() {
     let payload = token.split('.').nth(1).unwrap();
     let json = String::from_utf8(logbus_model::base64_decode(payload).unwrap()).unwrap();
     assert_eq!(json, r#"{"scope":["a","b"],"sub":"alice","iat":1000.5,"exp":4600.5}"#);
-    let message = Tokens::from_properties(&Properties::default(), module(text)).unwrap().message().await.unwrap();
+    let message =
+        Tokens::from_properties(&Properties::default(), module(text)).unwrap().message(Duration::MAX).await.unwrap();
     assert!(message.starts_with(b"n,,\x01auth=Bearer eyJhbGciOiJub25lIn0.") && message.ends_with(b"\x01k=v\x01\x01"));
     let nobody = Tokens::from_properties(&Properties::default(), module("O required;")).unwrap();
-    assert!(nobody.message().await.unwrap_err().contains("unsecuredLoginStringClaim_sub"));
+    assert!(nobody.message(Duration::MAX).await.unwrap_err().contains("unsecuredLoginStringClaim_sub"));
 }
 
 #[tokio::test]
@@ -86,8 +89,11 @@ async fn a_token_is_fetched_once_for_all_who_ask() {
     let first = token("a", 3600);
     let (port, asked) = provider(vec![answer(&first), answer("e30.e30.AA")]);
     let endpoint = endpoint(port, &[]);
-    let (one, other) = tokio::join!(endpoint.token(), endpoint.token());
-    assert_eq!((one.unwrap(), other.unwrap(), endpoint.token().await.unwrap()), (first.clone(), first.clone(), first));
+    let (one, other) = tokio::join!(endpoint.token(Duration::MAX), endpoint.token(Duration::MAX));
+    assert_eq!(
+        (one.unwrap(), other.unwrap(), endpoint.token(Duration::MAX).await.unwrap()),
+        (first.clone(), first.clone(), first)
+    );
     let asked = asked.lock();
     let [request] = asked.as_slice() else { panic!("{} requests", asked.len()) };
     assert!(request.starts_with("POST /token?tenant=1 HTTP/1.1\r\n"), "{request}");
@@ -112,14 +118,14 @@ async fn the_next_token_is_fetched_before_the_last_one_ends() {
         ("sasl.login.refresh.min.period.seconds", "0"),
     ];
     let endpoint = endpoint(port, &at_once);
-    assert_eq!(endpoint.token().await.unwrap(), old);
+    assert_eq!(endpoint.token(Duration::MAX).await.unwrap(), old);
     // Nobody waits for the next.
-    assert_eq!(endpoint.token().await.unwrap(), old);
-    while endpoint.token().await.unwrap() == old {
+    assert_eq!(endpoint.token(Duration::MAX).await.unwrap(), old);
+    while endpoint.token(Duration::MAX).await.unwrap() == old {
         tokio::time::sleep(std::time::Duration::from_millis(10)).await;
     }
     // The provider is gone: what is there stays in use.
-    assert_eq!(endpoint.token().await.unwrap(), new);
+    assert_eq!(endpoint.token(Duration::MAX).await.unwrap(), new);
     assert_eq!(asked.lock().len(), 2);
 }
 
@@ -127,20 +133,15 @@ async fn the_next_token_is_fetched_before_the_last_one_ends() {
 async fn what_may_pass_is_tried_again_and_what_cannot_is_not() {
     let good = token("a", 3600);
     let (port, asked) = provider(vec![(503, "busy".into()), (500, String::new()), answer(&good)]);
-    assert_eq!(endpoint(port, &[]).token().await.unwrap(), good);
+    assert_eq!(endpoint(port, &[]).token(Duration::MAX).await.unwrap(), good);
     assert_eq!(asked.lock().len(), 3);
 
     let refusal = r#"{"error":"invalid_client","error_description":"no such client"}"#;
     let (port, asked) = provider(vec![(401, refusal.into()), answer(&good)]);
     let endpoint = endpoint(port, &[]);
     for _ in 0..2 {
-        let why = endpoint.token().await.unwrap_err();
-        assert!(
-            why.ends_with(
-                "/token: it answered 401 and names /else, which is not followed: invalid_client - no such client"
-            ),
-            "{why}"
-        );
+        let why = endpoint.token(Duration::MAX).await.unwrap_err();
+        assert!(why.ends_with("/token: it answered 401: invalid_client - no such client"), "{why}");
     }
     // The answer is known for a while.
     assert_eq!(asked.lock().len(), 1);
@@ -155,15 +156,60 @@ async fn what_is_no_token_is_refused_in_words() {
         ((200, format!("{{\"x\":\"{}\"}}", "x".repeat(2 << 20))), "length limit exceeded"),
     ] {
         let (port, _) = provider(vec![answer]);
-        let why = endpoint(port, &[("sasl.login.retry.backoff.max.ms", "1")]).token().await.unwrap_err();
+        let why = endpoint(port, &[("sasl.login.retry.backoff.max.ms", "1")]).token(Duration::MAX).await.unwrap_err();
         assert!(why.contains(said), "{why}");
     }
     let silent = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
     let port = silent.local_addr().unwrap().port();
     let hasty = [("sasl.login.read.timeout.ms", "20"), ("sasl.login.retry.backoff.max.ms", "1")];
-    assert!(endpoint(port, &hasty).token().await.unwrap_err().ends_with("no answer within 20ms"));
+    assert!(endpoint(port, &hasty).token(Duration::MAX).await.unwrap_err().ends_with("no answer within 20ms"));
     drop(silent);
-    assert!(endpoint(port, &hasty).token().await.unwrap_err().ends_with("connection refused"));
+    assert!(endpoint(port, &hasty).token(Duration::MAX).await.unwrap_err().ends_with("connection refused"));
+}
+
+#[tokio::test]
+async fn a_token_request_follows_redirects_within_the_origin() {
+    let good = token("a", 3600);
+    for status in [301, 302, 303, 307, 308] {
+        let (port, asked) = provider(vec![(status, "/moved".into()), answer(&good)]);
+        assert_eq!(endpoint(port, &[]).token(Duration::MAX).await.unwrap(), good);
+        let second = asked.lock()[1].clone();
+        let is_repeated = status != 303;
+        assert!(second.starts_with(if is_repeated { "POST /moved " } else { "GET /moved " }), "{second}");
+        assert_eq!((second.contains("Basic "), second.contains("grant_type")), (is_repeated, is_repeated), "{second}");
+    }
+    let (port, asked) = provider(vec![(307, "/again".into()); 10]);
+    assert!(endpoint(port, &[]).token(Duration::MAX).await.unwrap_err().contains("redirects more than 5 times"));
+    assert_eq!(asked.lock().len(), 6);
+}
+
+#[tokio::test]
+async fn only_requests_without_credentials_are_redirected_to_another_origin() {
+    let (other, asked) = provider(vec![(200, "keys".into())]);
+    let (port, _) = provider(vec![(307, format!("http://127.0.0.1:{other}/moved?secret=1")); 2]);
+    let error = endpoint(port, &[]).token(Duration::MAX).await.unwrap_err();
+    assert!(error.contains("/moved, and credentials are not sent to another origin"), "{error}");
+    assert!(asked.lock().is_empty());
+
+    let url = format!("http://user:password@127.0.0.1:{port}/keys");
+    let keys = http::Http::new("url", &url, &|_| None, &Default::default()).unwrap();
+    assert_eq!(keys.request(None).await.ok().map(|response| response.body), Some(b"keys".to_vec()));
+    assert!(!asked.lock()[0].to_lowercase().contains("authorization"));
+}
+
+#[tokio::test]
+async fn the_callers_timeout_covers_retries_and_is_not_spent_twice() {
+    let hour = "3600000";
+    let patient = [("sasl.login.read.timeout.ms", hour), ("sasl.login.retry.backoff.max.ms", hour)];
+    let silent = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+    let waiting = endpoint(silent.local_addr().unwrap().port(), &patient);
+    let error = waiting.token(Duration::from_millis(30)).await.unwrap_err();
+    assert!(error.ends_with("no answer within 30ms"), "{error}");
+    assert_eq!(waiting.token(Duration::from_secs(3600)).await, Err(error));
+
+    let (port, _) = provider(vec![(503, String::new())]);
+    let retrying = endpoint(port, &[patient[0], patient[1], ("sasl.login.retry.backoff.ms", hour)]);
+    assert!(retrying.token(Duration::from_millis(100)).await.unwrap_err().contains("100ms"));
 }
 
 #[test]
@@ -199,7 +245,7 @@ async fn a_file_has_the_token_and_the_module_its_extensions() {
     let url = format!("file://{}", file.path().display());
     let pairs = [("sasl.login.callback.handler.class", SECURED[1]), (TOKEN_URL, url.as_str())];
     let login = module("O required extension_logicalCluster=\"lkc-1\";");
-    let message = Tokens::from_properties(&properties(&pairs), login).unwrap().message().await.unwrap();
+    let message = Tokens::from_properties(&properties(&pairs), login).unwrap().message(Duration::MAX).await.unwrap();
     assert_eq!(message, b"n,,\x01auth=Bearer a.b.c\x01logicalCluster=lkc-1\x01\x01");
 }
 

@@ -12,7 +12,7 @@ use super::provider::{Asked, Provider, private_key, token};
 const MODULE: &str = "org.apache.kafka.common.security.oauthbearer.OAuthBearerLoginModule required";
 
 /// Settings of a client that asks `url` for its tokens.
-fn asking(url: &str, module: &str, more: &str) -> String {
+pub(super) fn asking(url: &str, module: &str, more: &str) -> String {
     format!(
         "security.protocol=SASL_PLAINTEXT\nsasl.mechanism=OAUTHBEARER\nsasl.jaas.config={MODULE} {module};\n\
          sasl.login.callback.handler.class=org.apache.kafka.common.security.oauthbearer.OAuthBearerLoginCallbackHandler\n\
@@ -20,7 +20,7 @@ fn asking(url: &str, module: &str, more: &str) -> String {
     )
 }
 
-fn file(text: &str) -> tempfile::NamedTempFile {
+pub(super) fn file(text: &str) -> tempfile::NamedTempFile {
     let mut file = tempfile::NamedTempFile::new().unwrap();
     file.write_all(text.as_bytes()).unwrap();
     file
@@ -36,7 +36,7 @@ fn run(words: &[&str], port: u16, properties: &str, options: &str) -> Ran {
 
 const LIST: &[&str] = &["topics", "list", "--timeout", "20s", "-b"];
 
-const SECRET: &str = "sasl.oauthbearer.client.credentials.client.id=id\n\
+pub(super) const SECRET: &str = "sasl.oauthbearer.client.credentials.client.id=id\n\
                       sasl.oauthbearer.client.credentials.client.secret=a/secret\n";
 
 #[test]
