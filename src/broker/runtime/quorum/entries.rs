@@ -1,6 +1,7 @@
 //! Entries of the quorum as batches of the log, and back.
 
 use std::io;
+use std::ops::Range;
 
 use bytes::Bytes;
 use openraft::EntryPayload;
@@ -168,13 +169,14 @@ pub(super) fn starting_at(raw: &Bytes, from: Offset) -> Result<Bytes, BatchError
     let rest = raw.slice(whole.map(|(_, batch)| batch.len()).sum::<usize>()..);
     let first = batches(&rest).next().and_then(Result::ok);
     let Some((_, first)) = first.filter(|(header, _)| header.base_offset < from) else { return Ok(rest) };
-    let mut kept = cut(first, from)?;
+    let mut kept = rebuild_batch(first, from..Offset(i64::MAX))?;
     kept.extend_from_slice(&rest[first.len()..]);
     Ok(kept.into())
 }
 
-/// A batch anew, without its records below `from`.
-fn cut(raw: &[u8], from: Offset) -> Result<Vec<u8>, BatchError> {
+/// Builds a batch of only the records of `raw` that are in `offsets`.
+pub(super) fn rebuild_batch(raw: &[u8], offsets: Range<Offset>) -> Result<Vec<u8>, BatchError> {
+    let from = offsets.start;
     // The new batch gets a checksum of its own, which would cover up what is wrong with this one.
     let header = validate_crc(raw)?;
     let mut batch = BatchBuilder::new(BuilderOptions {
@@ -186,7 +188,7 @@ fn cut(raw: &[u8], from: Offset) -> Result<Vec<u8>, BatchError> {
     let mut scratch = Vec::new();
     for record in RecordsIter::of(&header, raw, &mut scratch, MAX_DECOMPRESSED)? {
         let record = record?;
-        if record.offset >= from {
+        if offsets.contains(&record.offset) {
             let (timestamp, key, value) = (record.timestamp, record.key, record.value);
             batch.append_at((record.offset - from) as i32, &RecordToWrite { timestamp, key, value, headers: &[] });
         }

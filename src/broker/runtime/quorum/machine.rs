@@ -10,9 +10,11 @@ use futures_util::{Stream, StreamExt as _};
 use openraft::entry::RaftEntry as _;
 use openraft::storage::{EntryResponder, RaftSnapshotBuilder, RaftStateMachine, Snapshot};
 use openraft::{EntryPayload, OptionalSend};
+use tokio::sync::watch;
 
 use super::entries::{read_voters, voters_record};
 use super::segments::remove_parts;
+use super::snapshot_check::SnapshotCheck;
 use super::types::{
     LogId, Membership, SnapshotMeta, StoredMembership, Types, epoch_of, kraft_version_of, log_id, membership_of,
     offset_of, voters_by,
@@ -27,6 +29,7 @@ use logbus_state::metadata::{
     LogPosition, MetadataChanges, MetadataImage, MetadataLoader, MetadataUpdate, image_records, record_version,
 };
 use logbus_wire::batch::ControlRecordType;
+use logbus_wire::codec::Reader;
 use logbus_wire::records::control::KRaftVersionRecord;
 use logbus_wire::records::metadata::MetadataRecord;
 use logbus_wire::schema::Message as _;
@@ -47,15 +50,26 @@ pub(super) struct Backlog {
     bytes: AtomicU64,
     /// Where the applied log ends inside a transaction, -1 outside.
     open_at: AtomicI64,
+    /// While the latest snapshot must be replaced: the offset that the new one must include.
+    replace_snapshot: watch::Sender<Option<Offset>>,
 }
 
 impl Default for Backlog {
     fn default() -> Backlog {
-        Backlog { bytes: AtomicU64::new(0), open_at: AtomicI64::new(Offset::NONE.get()) }
+        Backlog {
+            bytes: AtomicU64::new(0),
+            open_at: AtomicI64::new(Offset::NONE.get()),
+            replace_snapshot: watch::Sender::new(None),
+        }
     }
 }
 
 impl Backlog {
+    /// Is `Some` while Apache Kafka could not start from the latest snapshot.
+    pub(super) fn replace_snapshot(&self) -> watch::Receiver<Option<Offset>> {
+        self.replace_snapshot.subscribe()
+    }
+
     pub(super) fn open_transaction(&self) -> Option<Offset> {
         Some(Offset(self.open_at.load(Ordering::Acquire))).filter(|offset| *offset != Offset::NONE)
     }
@@ -76,24 +90,31 @@ pub(super) struct StateMachine {
     /// The voters that files name.
     static_voters: Membership,
     /// The voters by a checkpoint, once read.
-    snapshot_voters: Option<(PathBuf, Membership)>,
+    snapshot_voters: Option<(PathBuf, StoredMembership)>,
+    pub(super) snapshot_check: SnapshotCheck,
 }
 
 pub(super) struct Loaded {
     pub(super) image: MetadataImage,
     pub(super) membership: Membership,
     pub(super) timestamp: TimestampMs,
+    pub(super) check: SnapshotCheck,
 }
 
 /// Reads a checkpoint into an image.
 pub(super) fn load(path: &std::path::Path, name: Option<CheckpointName>) -> Result<Loaded, QuorumError> {
     let mut image = MetadataImage::default();
     let mut membership = Membership::default();
+    let mut kraft_version = 0;
     let bad = |reason: String| QuorumError::Record { path: path.to_owned(), reason };
     let timestamp = read_checkpoint::<QuorumError>(path, |record| {
         match record {
             CheckpointRecord::Control(ControlRecordType::KRaftVoters, value) => {
                 membership = read_voters(value).map_err(bad)?;
+            }
+            CheckpointRecord::Control(ControlRecordType::KRaftVersion, value) => {
+                let record = KRaftVersionRecord::read(&mut Reader::new(Bytes::copy_from_slice(value)), 0);
+                kraft_version = record.map_err(|e| bad(format!("KRaftVersion record: {e}")))?.k_raft_version;
             }
             CheckpointRecord::Control(..) => {}
             CheckpointRecord::Data(value) => {
@@ -108,7 +129,8 @@ pub(super) fn load(path: &std::path::Path, name: Option<CheckpointName>) -> Resu
         image = image.at(LogPosition { offset: name.end + -1, epoch: name.epoch });
     }
     let image = image.with_kraft_version(kraft_version_of(&membership));
-    Ok(Loaded { image, membership, timestamp })
+    let check = SnapshotCheck::new(image.offset().next(), kraft_version, &membership);
+    Ok(Loaded { image, membership, timestamp, check })
 }
 
 /// The voters that a checkpoint names.
@@ -138,12 +160,13 @@ impl StateMachine {
                 image: MetadataImage::default(),
                 membership: Membership::default(),
                 timestamp: TimestampMs::NONE,
+                check: SnapshotCheck::written(Offset::ZERO, &Membership::default()),
             },
         };
         let static_voters = membership_of(&settings.static_voters);
         let membership = voters_by(loaded.membership, &static_voters);
-        let snapshot_voters = newest.map(|(_, path)| (path, membership.clone()));
         let applied = position_id(loaded.image.position());
+        let snapshot_voters = newest.map(|(_, path)| (path, StoredMembership::new(applied, membership.clone())));
         let mut loader = MetadataLoader::default();
         if applied.is_some() {
             publish(loader.replace(loaded.image));
@@ -160,6 +183,7 @@ impl StateMachine {
             backlog: Arc::new(Backlog::default()),
             static_voters,
             snapshot_voters,
+            snapshot_check: loaded.check,
         })
     }
 
@@ -199,11 +223,15 @@ impl RaftStateMachine<Types> for StateMachine {
             let id = entry.log_id();
             let (offset, epoch) = (offset_of(&id), epoch_of(&id));
             match &entry.payload {
-                EntryPayload::Normal(value) if value.is_kraft_version => self.loader.skip(offset, epoch),
+                EntryPayload::Normal(value) if value.is_kraft_version => {
+                    self.loader.skip(offset, epoch);
+                    self.snapshot_check.on_kraft_version();
+                }
                 EntryPayload::Normal(value) => {
                     let (record, _) = MetadataRecord::from_value(Bytes::copy_from_slice(&value.bytes))
                         .map_err(|e| io::Error::other(format!("metadata log offset {offset}: {e}")))?;
                     self.loader.load(offset, epoch, &record).map_err(io::Error::other)?;
+                    self.snapshot_check.on_record(offset, &record);
                     self.last_timestamp = TimestampMs(value.timestamp);
                     self.backlog.bytes.fetch_add(value.bytes.len() as u64, Ordering::Relaxed);
                 }
@@ -211,6 +239,7 @@ impl RaftStateMachine<Types> for StateMachine {
                 EntryPayload::Membership(members) => {
                     self.loader.skip(offset, epoch);
                     self.loader.set_kraft_version(kraft_version_of(members));
+                    self.snapshot_check.on_voters(members);
                     self.membership = StoredMembership::new(Some(id), members.clone());
                 }
             }
@@ -222,6 +251,9 @@ impl RaftStateMachine<Types> for StateMachine {
             }
         }
         self.note_open();
+        if !self.loader.in_transaction() && self.snapshot_check.needs_replacing(self.loader.stable()) {
+            self.backlog.replace_snapshot.send_replace(Some(self.loader.stable().offset()));
+        }
         // Publish first: whoever hears that its records are committed finds them in the image.
         if let Some(update) = self.loader.publish() {
             (self.publish)(update);
@@ -241,8 +273,13 @@ impl RaftStateMachine<Types> for StateMachine {
 
     async fn get_snapshot_builder(&mut self) -> SnapshotBuilder {
         self.backlog.bytes.store(0, Ordering::Relaxed);
+        let image = self.loader.stable().clone();
+        let name = CheckpointName { end: image.offset().next(), epoch: image.position().epoch };
+        self.snapshot_check = SnapshotCheck::written(name.end, self.membership.membership());
+        self.snapshot_voters = Some((self.dir.join(name.file_name()), self.membership.clone()));
         SnapshotBuilder {
-            image: self.loader.stable().clone(),
+            image,
+            backlog: Arc::clone(&self.backlog),
             membership: self.membership.clone(),
             timestamp: self.last_timestamp,
             dir: self.dir.clone(),
@@ -253,11 +290,18 @@ impl RaftStateMachine<Types> for StateMachine {
         let Some(id) = meta.last_log_id else { return Ok(()) };
         let name = CheckpointName { end: offset_of(&id).next(), epoch: epoch_of(&id) };
         let path = self.dir.join(name.file_name());
-        if snapshot.path != path {
-            std::fs::rename(&snapshot.path, &path)?;
-            logbus_log::files::sync_dir(&self.dir).map_err(io::Error::other)?;
-        }
-        let loaded = load(&path, Some(name)).map_err(io::Error::other)?;
+        let (dir, target) = (self.dir.clone(), path.clone());
+        let install = move || {
+            if snapshot.path != target {
+                std::fs::rename(&snapshot.path, &target)?;
+                logbus_log::files::sync_dir(&dir).map_err(io::Error::other)?;
+            }
+            load(&target, Some(name)).map_err(io::Error::other)
+        };
+        let loaded = tokio::task::spawn_blocking(install).await.map_err(io::Error::other)??;
+        self.snapshot_check = loaded.check;
+        self.snapshot_voters = Some((path, meta.last_membership.clone()));
+        self.backlog.replace_snapshot.send_replace(None);
         let update = self.loader.replace(loaded.image);
         self.note_open();
         self.applied = Some(id);
@@ -275,10 +319,11 @@ impl RaftStateMachine<Types> for StateMachine {
         let id = log_id(name.epoch, name.end + -1);
         if self.snapshot_voters.as_ref().is_none_or(|(known, _)| *known != path) {
             let named = voters_in(&path).map_err(io::Error::other)?;
-            self.snapshot_voters = Some((path.clone(), voters_by(named, &self.static_voters)));
+            self.snapshot_voters =
+                Some((path.clone(), StoredMembership::new(Some(id), voters_by(named, &self.static_voters))));
         }
         let members = self.snapshot_voters.as_ref().map(|(_, members)| members.clone()).unwrap_or_default();
-        let meta = SnapshotMeta { last_log_id: Some(id), last_membership: StoredMembership::new(Some(id), members) };
+        let meta = SnapshotMeta { last_log_id: Some(id), last_membership: members };
         Ok(Some(Snapshot { meta, snapshot: CheckpointFile { path } }))
     }
 }
@@ -291,6 +336,7 @@ type SnapshotHandle = openraft::type_config::alias::SnapshotOf<Types, Checkpoint
 /// Writes one image down.
 pub(super) struct SnapshotBuilder {
     image: MetadataImage,
+    backlog: Arc<Backlog>,
     membership: StoredMembership,
     timestamp: TimestampMs,
     dir: PathBuf,
@@ -304,7 +350,7 @@ impl RaftSnapshotBuilder<Types> for SnapshotBuilder {
         let Some(id) = position_id(position) else {
             return Err(io::Error::other("there is nothing to take a snapshot of yet"));
         };
-        let voters = voters_record(self.membership.membership())?;
+        let voters = self.membership.membership();
         let path = loop {
             let (image, dir, timestamp, voters) =
                 (self.image.clone(), self.dir.clone(), self.timestamp, voters.clone());
@@ -318,6 +364,7 @@ impl RaftSnapshotBuilder<Types> for SnapshotBuilder {
                 written => break written.map_err(io::Error::other)?,
             }
         };
+        self.backlog.replace_snapshot.send_if_modified(|needed| needed.take_if(|at| *at <= position.offset).is_some());
         tracing::info!(offset = position.offset.get(), "wrote metadata snapshot {}", path.display());
         let meta = SnapshotMeta { last_log_id: Some(id), last_membership: self.membership.clone() };
         Ok(Snapshot { meta, snapshot: CheckpointFile { path } })
@@ -329,15 +376,20 @@ pub(super) fn write(
     image: &MetadataImage,
     dir: &std::path::Path,
     timestamp: TimestampMs,
-    voters: &[u8],
+    voters: &Membership,
 ) -> Result<PathBuf, LogError> {
     let position = image.position();
     let name = CheckpointName { end: position.offset.next(), epoch: position.epoch };
     let now = TimestampMs::now();
     let mut writer = CheckpointWriter::create(&dir.join(name.file_name()), position.epoch, timestamp, now)?;
-    let version = KRaftVersionRecord { version: 0, k_raft_version: 1 };
-    writer.control(ControlRecordType::KRaftVersion, &version.to_bytes(0))?;
-    writer.control(ControlRecordType::KRaftVoters, voters)?;
+    // Kafka takes these two records for a dynamic quorum, and then ignores controller.quorum.voters.
+    if kraft_version_of(voters) > 0 {
+        let version = KRaftVersionRecord { version: 0, k_raft_version: 1 };
+        let voters =
+            voters_record(voters).map_err(|e| LogError::Corrupt { path: dir.to_owned(), reason: e.to_string() })?;
+        writer.control(ControlRecordType::KRaftVersion, &version.to_bytes(0))?;
+        writer.control(ControlRecordType::KRaftVoters, &voters)?;
+    }
     let level = image.features().metadata_version();
     for record in image_records(image) {
         writer.record(&record.to_value(record_version(&record, level)))?;

@@ -17,9 +17,11 @@ mod peers;
 mod raft;
 mod rpc;
 mod segments;
+mod snapshot_check;
 mod store;
 #[cfg(test)]
 mod tests;
+mod truncation;
 mod types;
 mod vote_file;
 mod voters;

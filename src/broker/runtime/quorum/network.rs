@@ -17,9 +17,10 @@ use openraft::raft::{
 };
 
 use parking_lot::Mutex;
+use tokio::time::Instant;
 
 use super::machine::CheckpointFile;
-use super::rpc::{PEER_API_KEY, PEER_API_VERSION, PeerAnswer, PeerRequest, SnapshotPiece};
+use super::rpc::{NOT_A_VOTER, PEER_API_KEY, PEER_API_VERSION, PeerAnswer, PeerRequest, SnapshotPiece};
 use super::types::{Member, Membership, Types, Vote, Voter, voters_of};
 use crate::runtime::peers::security::Toward;
 use logbus_client::{ClientConfig, Connection};
@@ -31,12 +32,49 @@ const PIECE_BYTES: usize = 1 << 20;
 /// How long one piece of a snapshot may take: the receiver syncs the last one to disk.
 const PIECE_TIMEOUT: Duration = Duration::from_secs(30);
 
+/// The longest wait for a follower that answers heartbeats to sync an append.
+const APPEND_TIMEOUT: Duration = Duration::from_secs(60);
+
 /// Makes the ways to other voters.
 #[derive(Clone)]
 pub(super) struct Peers {
     pub(super) cluster_id: Arc<str>,
     pub(super) config: Arc<ClientConfig>,
     pub(super) addresses: Arc<Addresses>,
+    /// When each voter last answered a heartbeat.
+    pub(super) last_heartbeats: Arc<Mutex<BTreeMap<i32, Instant>>>,
+}
+
+impl Peers {
+    /// Verifies that the node at the voter's endpoint is that voter, with that directory id. The leader pushes the log to
+    /// this endpoint, so a voter with a wrong one would never count towards a majority.
+    pub(super) async fn verify_endpoint(&self, voter: &Voter) -> Result<(), String> {
+        let at = voter.endpoint(&Toward::Controllers.end()).ok_or("it has no listener")?;
+        // A pre-vote for epoch 0 changes nothing at the receiver.
+        let probe = PeerRequest::PreVote(VoteRequest::new(Vote::new(0, voter.id.get()), None));
+        let body = probe.write(&self.cluster_id, voter.id.get(), voter.directory_id).map_err(|e| e.to_string())?;
+        let address = format!("{}:{}", at.host, at.port);
+        let connection = Connection::open(&address, &self.config).await.map_err(|e| e.to_string())?;
+        let answer = connection.exchange_raw(PEER_API_KEY, PEER_API_VERSION, &body, self.config.connect_timeout).await;
+        match PeerAnswer::read(answer.map_err(|e| e.to_string())?).map_err(|e| e.to_string())? {
+            PeerAnswer::Refused(reason) if reason != NOT_A_VOTER => {
+                Err(format!("{address} is another node ({reason})"))
+            }
+            _ => Ok(()),
+        }
+    }
+
+    /// Resolves once `target` has not answered a heartbeat for an election timeout.
+    async fn unresponsive(&self, target: i32) {
+        let mut since = Instant::now();
+        loop {
+            tokio::time::sleep_until(since + self.config.connect_timeout).await;
+            match self.last_heartbeats.lock().get(&target) {
+                Some(last) if *last > since => since = *last,
+                _ => return,
+            }
+        }
+    }
 }
 
 /// Where voters are, and with which disk. A way to one that has moved meanwhile leads to the new place from its next
@@ -56,7 +94,11 @@ impl RaftNetworkFactory<Types> for Peers {
     type Network = Peer;
 
     async fn new_client(&mut self, target: i32, member: &Member) -> Peer {
-        Peer { peers: self.clone(), target, voter: member.voter(target), connection: None }
+        Peer { peers: self.clone(), target, voter: member.voter(target), connection: None, is_for_heartbeats: false }
+    }
+
+    async fn new_heartbeat_client(&mut self, target: i32, member: &Member) -> Peer {
+        Peer { is_for_heartbeats: true, ..self.new_client(target, member).await }
     }
 }
 
@@ -67,6 +109,7 @@ pub(super) struct Peer {
     /// As it was when this way was made.
     voter: Voter,
     connection: Option<Connection>,
+    is_for_heartbeats: bool,
 }
 
 /// Why a voter did not answer.
@@ -139,6 +182,18 @@ impl Peer {
         }
     }
 
+    /// Sends an append. Its response waits for the follower's disk, so it times out only when heartbeats fail too.
+    async fn replicate(&mut self, request: &PeerRequest, connect_timeout: Duration) -> Result<PeerAnswer, Silence> {
+        self.connection(connect_timeout).await?;
+        let (peers, target) = (self.peers.clone(), self.target);
+        tokio::select! {
+            answer = self.ask(request, APPEND_TIMEOUT) => return answer,
+            () = peers.unresponsive(target) => {}
+        }
+        self.connection = None;
+        Err(Silence::Network(format!("voter {target} does not respond")))
+    }
+
     fn strange(&self, answer: &PeerAnswer) -> Silence {
         Silence::Network(format!("voter {} gave a strange answer: {answer:?}", self.target))
     }
@@ -182,7 +237,14 @@ impl RaftNetworkV2<Types> for Peer {
         request: AppendEntriesRequest<Types>,
         option: RPCOption,
     ) -> Result<AppendEntriesResponse<Types>, RPCError<Types>> {
-        match self.ask(&PeerRequest::Append(request), option.soft_ttl()).await? {
+        let answer = if self.is_for_heartbeats {
+            let answer = self.ask(&PeerRequest::Heartbeat(request), option.soft_ttl()).await?;
+            self.peers.last_heartbeats.lock().insert(self.target, Instant::now());
+            answer
+        } else {
+            self.replicate(&PeerRequest::Append(request), option.soft_ttl()).await?
+        };
+        match answer {
             PeerAnswer::Append(response) => Ok(response),
             other => Err(self.strange(&other).into()),
         }

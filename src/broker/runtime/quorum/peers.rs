@@ -5,10 +5,12 @@ use std::io;
 use std::os::unix::fs::FileExt as _;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use std::time::Duration;
 
 use bytes::Bytes;
 use openraft::Raft;
-use openraft::raft::AppendEntriesResponse;
+use openraft::async_runtime::watch::WatchReceiver as _;
+use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse};
 use openraft::storage::Snapshot;
 use tokio::sync::Mutex;
 
@@ -20,6 +22,9 @@ use super::types::{
 };
 use logbus_log::storage::CheckpointName;
 use logbus_model::Uuid;
+
+/// How long a heartbeat waits for openraft's response.
+const HEARTBEAT_WAIT: Duration = Duration::from_millis(10);
 
 /// Serves the requests of other voters.
 pub(super) struct PeerDesk {
@@ -68,16 +73,8 @@ impl PeerDesk {
     async fn serve(&self, request: PeerRequest) -> PeerAnswer {
         let refused = |e: &dyn std::fmt::Display| PeerAnswer::Refused(e.to_string());
         match request {
-            PeerRequest::Append(request) => match self.raft.append_entries(request).await {
-                Ok(answer) => {
-                    // One that leads no more is told so, and does not count.
-                    if !matches!(answer, AppendEntriesResponse::HigherVote(_)) {
-                        self.heard.note();
-                    }
-                    PeerAnswer::Append(answer)
-                }
-                Err(e) => refused(&e),
-            },
+            PeerRequest::Append(request) => self.append(request).await,
+            PeerRequest::Heartbeat(request) => self.heartbeat(request).await,
             PeerRequest::Vote(request) => self.raft.vote(request).await.map_or_else(|e| refused(&e), PeerAnswer::Vote),
             PeerRequest::PreVote(request) => {
                 self.raft.pre_vote(request).await.map_or_else(|e| refused(&e), PeerAnswer::Vote)
@@ -91,6 +88,40 @@ impl PeerDesk {
                 self.take_piece(piece).await.unwrap_or_else(|e| refused(&e))
             }
         }
+    }
+
+    async fn append(&self, request: AppendEntriesRequest<Types>) -> PeerAnswer {
+        match self.raft.append_entries(request).await {
+            Ok(answer) => {
+                // One that leads no more is told so, and does not count.
+                if !matches!(answer, AppendEntriesResponse::HigherVote(_)) {
+                    self.heard.note();
+                }
+                PeerAnswer::Append(answer)
+            }
+            Err(e) => PeerAnswer::Refused(e.to_string()),
+        }
+    }
+
+    /// openraft resets the election timer at once, but responds only when all earlier appends are synced. A slow disk
+    /// would cost the leader its lease, so the heartbeat is acknowledged without that response. Commits are not affected:
+    /// they count only the responses to appends.
+    async fn heartbeat(&self, request: AppendEntriesRequest<Types>) -> PeerAnswer {
+        let leader = request.vote;
+        let mut answer = std::pin::pin!(self.append(request));
+        if let Ok(answer) = tokio::time::timeout(HEARTBEAT_WAIT, &mut answer).await {
+            return answer;
+        }
+        let is_current = {
+            let metrics = self.raft.metrics();
+            let metrics = metrics.borrow_watched();
+            metrics.running_state.is_ok() && leader >= metrics.vote
+        };
+        if !is_current {
+            return answer.await;
+        }
+        self.heard.note();
+        PeerAnswer::Append(AppendEntriesResponse::Success)
     }
 
     async fn take_piece(&self, piece: SnapshotPiece) -> io::Result<PeerAnswer> {

@@ -1,10 +1,11 @@
 //! openraft behind [`Quorum`].
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::fmt;
 use std::future::Future;
 use std::pin::Pin;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicI64, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -20,17 +21,21 @@ use super::machine::{Backlog, Publish, StateMachine};
 use super::network::{Addresses, Peers};
 use super::peers::PeerDesk;
 use super::store::{Closer, LogStore};
-use super::types::{Membership, Types, Value, Voter, has_vote, kraft_version_of, membership_of, offset_of, voters_of};
+use super::types::{Types, Value, Voter, has_vote, kraft_version_of, membership_of, offset_of, voters_of};
 use super::{
     Committed, FollowerFetch, Leadership, ProposeError, Quorum, QuorumError, QuorumSettings, QuorumStatus,
     ReplicaProgress, Stretch, VoterChange, VoterRefusal, voters,
 };
 use crate::runtime::peers::security::Toward;
-use logbus_client::{ClientConfig, Connection};
+use logbus_client::ClientConfig;
 use logbus_log::LogError;
 use logbus_log::storage::METADATA_DIR;
 use logbus_model::{BrokerId, ErrorCode, LeaderEpoch, Offset, TimestampMs};
 use logbus_state::metadata::{MetadataImage, MetadataUpdate};
+use logbus_state::voters::ReplicaKey;
+
+/// How long a shutdown waits for a snapshot that replaces one which Apache Kafka cannot start from.
+const SNAPSHOT_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// A quorum that runs on openraft.
 pub struct RaftQuorum {
@@ -42,7 +47,9 @@ pub struct RaftQuorum {
     told: Mutex<BTreeMap<BrokerId, Voter>>,
     leadership: watch::Receiver<Leadership>,
     voters: watch::Receiver<Option<Vec<Voter>>>,
-    client: Arc<ClientConfig>,
+    peers: Peers,
+    /// The timestamp of the last proposal.
+    last_timestamp: AtomicI64,
     closer: Mutex<Option<Closer>>,
     tasks: Mutex<Vec<JoinHandle<()>>>,
     node_id: BrokerId,
@@ -82,8 +89,11 @@ pub(super) async fn enter(
     entry: Entry,
 ) -> Result<(Arc<RaftQuorum>, MetadataImage), QuorumError> {
     let publish: Publish = Box::new(publish);
-    let machine = StateMachine::open(settings, publish)?;
+    let mut machine = StateMachine::open(settings, publish)?;
     let (store, closer) = LogStore::open(settings, machine.membership().clone())?;
+    if store.snapshot_splits_batch()? {
+        machine.snapshot_check.on_split_batch();
+    }
     let members = store.members();
     let voters: Vec<i32> = members.voter_ids().collect();
     let node = settings.node_id.get();
@@ -126,15 +136,15 @@ pub(super) async fn enter(
         security: Toward::Controllers.security(),
         ..ClientConfig::new(Vec::new())
     };
-    let client = Arc::new(client);
     let addresses = Arc::new(Addresses::default());
     let peers = Peers {
         cluster_id: settings.cluster_id.as_str().into(),
-        config: Arc::clone(&client),
+        config: Arc::new(client),
+        last_heartbeats: Arc::default(),
         addresses: Arc::clone(&addresses),
     };
     let log = store.shared();
-    let raft = Raft::new(node, Arc::new(config), peers, store, machine).await.map_err(|e| engine(&e))?;
+    let raft = Raft::new(node, Arc::new(config), peers.clone(), store, machine).await.map_err(|e| engine(&e))?;
     if voters == [node] {
         // A lone voter need not wait for a timeout to know that nobody else leads.
         raft.trigger().elect(false).await.map_err(|e| engine(&e))?;
@@ -167,7 +177,8 @@ pub(super) async fn enter(
         told: Mutex::default(),
         leadership,
         voters,
-        client,
+        peers,
+        last_timestamp: AtomicI64::new(0),
         closer: Mutex::new(Some(closer)),
         tasks: Mutex::new(tasks),
         node_id: settings.node_id,
@@ -187,16 +198,21 @@ impl Observers {
     const FRESH_MS: i64 = 5_000;
 
     fn heard(&mut self, fetch: &FollowerFetch, end: Offset, now: TimestampMs) {
-        let before = self.0.get(&fetch.id).map_or(TimestampMs::NONE, |progress| progress.last_caught_up);
+        let same_disk = self.0.get(&fetch.id).filter(|progress| progress.directory_id == fetch.directory_id);
+        let before = same_disk.map_or(TimestampMs::NONE, |progress| progress.last_caught_up);
         let last_caught_up = if fetch.from >= end { now } else { before };
         let FollowerFetch { id, directory_id, from, .. } = *fetch;
         self.0.insert(id, ReplicaProgress { id, directory_id, log_end: from, last_heard: now, last_caught_up });
     }
 
     /// Those that have everything, and were heard of a moment ago.
-    fn following(&mut self, now: TimestampMs) -> BTreeSet<BrokerId> {
+    fn following(&mut self, now: TimestampMs) -> Vec<ReplicaKey> {
         let fresh = |progress: &ReplicaProgress| now - progress.last_caught_up < Self::FRESH_MS;
-        self.known(now).into_iter().filter(fresh).map(|progress| progress.id).collect()
+        self.known(now)
+            .into_iter()
+            .filter(fresh)
+            .map(|o| ReplicaKey { id: o.id, directory_id: o.directory_id })
+            .collect()
     }
 
     fn known(&mut self, now: TimestampMs) -> Vec<ReplicaProgress> {
@@ -236,11 +252,14 @@ async fn watch_voters(
 async fn watch_backlog(raft: Raft<Types, StateMachine>, backlog: Arc<Backlog>, settings: QuorumSettings) {
     let mut last = tokio::time::Instant::now();
     let every = Duration::from_millis(settings.snapshot_after_ms);
+    let mut replace = backlog.replace_snapshot();
+    replace.mark_changed();
     loop {
-        tokio::time::sleep(Duration::from_secs(1)).await;
+        let _ = tokio::time::timeout(Duration::from_secs(1), replace.changed()).await;
+        let must_replace = replace.borrow_and_update().is_some();
         let bytes = backlog.bytes();
         let by_time = !every.is_zero() && last.elapsed() >= every && bytes > 0;
-        if bytes >= settings.snapshot_after_bytes || by_time {
+        if bytes >= settings.snapshot_after_bytes || by_time || must_replace {
             last = tokio::time::Instant::now();
             if raft.trigger().snapshot().await.is_err() {
                 return;
@@ -250,17 +269,14 @@ async fn watch_backlog(raft: Raft<Types, StateMachine>, backlog: Arc<Backlog>, s
 }
 
 impl RaftQuorum {
-    fn membership(&self) -> Membership {
-        self.raft.metrics().borrow_watched().membership_config.membership().clone()
-    }
-
-    async fn reach(&self, voter: &Voter) -> Result<(), VoterRefusal> {
-        let timed_out = |why: String| VoterRefusal::new(ErrorCode::RequestTimedOut, why);
-        let Some(at) = voter.endpoint(&Toward::Controllers.end()) else {
-            return Err(VoterRefusal::new(ErrorCode::InvalidRequest, "The voter has no listener."));
-        };
-        let opened = Connection::open(&format!("{}:{}", at.host, at.port), &self.client).await;
-        opened.map(drop).map_err(|e| timed_out(format!("Voter {} cannot be reached: {e}", voter.id)))
+    /// Returns a timestamp that differs from the last proposal's. A batch holds records of one timestamp, so every voter
+    /// then starts a batch with each proposal. Kafka needs that: it cannot resume from the middle of a batch, whether after
+    /// a snapshot or as a follower.
+    fn next_timestamp(&self) -> i64 {
+        let now = TimestampMs::now().get();
+        let timestamp = now + i64::from(now == self.last_timestamp.load(Ordering::Relaxed));
+        self.last_timestamp.store(timestamp, Ordering::Relaxed);
+        timestamp
     }
 }
 
@@ -275,7 +291,7 @@ impl Quorum for RaftQuorum {
             if now.leader != Some(self.node_id) || now.epoch != epoch {
                 return Err(ProposeError::NotLeader);
             }
-            let timestamp = TimestampMs::now().get();
+            let timestamp = self.next_timestamp();
             let count = values.len();
             let values =
                 values.into_iter().map(move |bytes| Value { timestamp, bytes: bytes.into(), is_kraft_version: false });
@@ -324,28 +340,23 @@ impl Quorum for RaftQuorum {
                     "This node does not lead the metadata quorum.",
                 ));
             }
-            if let VoterChange::Add(voter) | VoterChange::Update(voter) = &change {
-                // A quorum that counts one it cannot reach may lose its majority by that.
-                self.reach(voter).await?;
+            if let VoterChange::Name { dry_run } = change {
+                let told = self.told.lock().clone();
+                return voters::name(&self.raft, &told, dry_run).await;
             }
-            match change {
-                VoterChange::Name { dry_run } => {
-                    let told = self.told.lock().clone();
-                    return voters::name(&self.raft, &told, dry_run).await;
-                }
-                VoterChange::Update(voter) if kraft_version_of(&self.membership()) == 0 => {
-                    if self.membership().get_node(&voter.id.get()).is_none() {
-                        let text = format!("The voter id {} is not in the set of voters.", voter.id);
-                        return Err(VoterRefusal::new(ErrorCode::VoterNotFound, text));
-                    }
+            let following = self.observers.lock().following(TimestampMs::now());
+            let (stored, voters) = voters::validate(&self.raft, &change, &following)?;
+            if let VoterChange::Add(voter) | VoterChange::Update(voter) = change {
+                self.peers.verify_endpoint(&voter).await.map_err(|why| {
+                    let text = format!("Voter {} cannot be reached: {why}. Check its controller listener.", voter.id);
+                    VoterRefusal::new(ErrorCode::RequestTimedOut, text)
+                })?;
+                if kraft_version_of(stored.membership()) == 0 {
                     self.told.lock().insert(voter.id, voter);
                     return Ok(());
                 }
-                _ => {}
             }
-            let now = TimestampMs::now();
-            let following = self.observers.lock().following(now);
-            voters::change(&self.raft, &change, &following).await
+            voters::append(&self.raft, &stored, &voters).await
         })
     }
 
@@ -437,6 +448,9 @@ impl Quorum for RaftQuorum {
 
     fn shutdown(&self) -> Pin<Box<dyn Future<Output = ()> + Send + '_>> {
         Box::pin(async move {
+            let mut replace = self.backlog.replace_snapshot();
+            let _ =
+                tokio::time::timeout(SNAPSHOT_TIMEOUT, async { replace.wait_for(Option::is_none).await.is_ok() }).await;
             for task in self.tasks.lock().drain(..) {
                 task.abort();
             }

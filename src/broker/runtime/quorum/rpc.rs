@@ -18,10 +18,15 @@ pub const PEER_API_KEY: i16 = 0x4c42;
 /// Their version.
 pub const PEER_API_VERSION: i16 = 0;
 
+/// An observer's refusal of a request that names its own node id and directory id.
+pub(super) const NOT_A_VOTER: &str = "this node has no vote";
+
 /// One request between voters.
 #[derive(Debug)]
 pub(super) enum PeerRequest {
     Append(AppendEntriesRequest<Types>),
+    /// An empty append whose success only renews the leader's lease and says nothing about the follower's log.
+    Heartbeat(AppendEntriesRequest<Types>),
     Vote(VoteRequest<Types>),
     PreVote(VoteRequest<Types>),
     TransferLeader(TransferLeaderRequest<Types>),
@@ -155,7 +160,7 @@ impl PeerRequest {
         put_i32(&mut out, target);
         out.put(&directory_id.0.to_be_bytes());
         match self {
-            PeerRequest::Append(request) => {
+            PeerRequest::Append(request) | PeerRequest::Heartbeat(request) => {
                 put_i8(&mut out, APPEND);
                 put_vote(&mut out, &request.vote);
                 put_log_id(&mut out, request.prev_log_id.as_ref());
@@ -164,6 +169,10 @@ impl PeerRequest {
                 // The receiver writes control records of its own from what it knows of the voters.
                 let batches = to_batches(&request.entries, leader, &Membership::default(), TimestampMs::NONE)?;
                 put_bytes(&mut out, &batches.concat());
+                // Earlier releases ignore this trailing byte and serve a heartbeat as an append.
+                if matches!(self, PeerRequest::Heartbeat(_)) {
+                    put_i8(&mut out, 1);
+                }
             }
             PeerRequest::Vote(request) => {
                 put_i8(&mut out, VOTE);
@@ -204,12 +213,16 @@ impl PeerRequest {
         }
         let directory_id = input.uuid()?;
         let request = match input.i8()? {
-            APPEND => PeerRequest::Append(AppendEntriesRequest {
-                vote: read_vote(&mut input)?,
-                prev_log_id: read_log_id(&mut input)?,
-                leader_commit: read_log_id(&mut input)?,
-                entries: read_entries(&read_bytes(&mut input)?)?,
-            }),
+            APPEND => {
+                let request = AppendEntriesRequest {
+                    vote: read_vote(&mut input)?,
+                    prev_log_id: read_log_id(&mut input)?,
+                    leader_commit: read_log_id(&mut input)?,
+                    entries: read_entries(&read_bytes(&mut input)?)?,
+                };
+                let is_heartbeat = input.remaining() > 0 && input.i8()? == 1;
+                if is_heartbeat { PeerRequest::Heartbeat(request) } else { PeerRequest::Append(request) }
+            }
             VOTE => PeerRequest::Vote(read_vote_request(&mut input)?),
             PRE_VOTE => PeerRequest::PreVote(read_vote_request(&mut input)?),
             TRANSFER => {

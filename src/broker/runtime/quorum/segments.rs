@@ -4,7 +4,7 @@ use std::fs;
 use std::path::Path;
 use std::sync::Arc;
 
-use super::QuorumSettings;
+use super::{QuorumSettings, truncation};
 use logbus_log::{Log, LogConfig, LogError, RecoverySpec};
 use logbus_model::{Offset, TimestampMs};
 
@@ -31,6 +31,7 @@ pub(super) fn open(settings: &QuorumSettings, dir: &Path, start: Offset) -> Resu
         // The snapshot was installed and the log not yet moved up to it.
         log.truncate_fully_and_start_at(start, now)?;
     }
+    truncation::redo(&mut log)?;
     remove_parts(dir)?;
     Ok(log)
 }

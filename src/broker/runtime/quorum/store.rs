@@ -1,31 +1,35 @@
 //! The quorum's log on our log room.
 
 mod engine;
+mod tail;
+mod writer;
 
 use std::collections::VecDeque;
 use std::io;
 use std::os::unix::fs::FileExt;
 use std::path::PathBuf;
 use std::sync::Arc;
-use std::sync::mpsc::{Receiver, Sender, channel};
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::mpsc::{Sender, channel};
 use std::thread::JoinHandle;
 use std::time::Duration;
 
+use bytes::Bytes;
 use openraft::EntryPayload;
-use openraft::storage::IOFlushed;
 use parking_lot::Mutex;
 use tokio::sync::oneshot;
 
+use self::tail::Tail;
+use self::writer::{Job, Writer};
 use super::entries::{from_batch, starting_at, to_batches};
-use super::segments;
-use super::types::{Entry, LogId, Membership, Types, Vote, epoch_of, log_id, offset_of};
+use super::types::{Entry, LogId, Membership, epoch_of, log_id, offset_of};
 use super::vote_file::VoteFile;
-use super::{FollowerFetch, QuorumError, QuorumSettings, Stretch};
-use logbus_log::files::{FileKind, Space, segment_file_name, spend_reserve, sync_dir};
+use super::{FollowerFetch, QuorumError, QuorumSettings, Stretch, segments, truncation};
+use logbus_log::files::{FileKind, Space, segment_file_name, sync_dir};
 use logbus_log::storage::{METADATA_DIR, checkpoints_in};
-use logbus_log::{AppendError, BatchToAppend, Log, LogError, ReadError};
+use logbus_log::{Log, LogError, ReadError};
 use logbus_model::{LeaderEpoch, Offset, TimestampMs};
-use logbus_wire::batch::{BatchHeader, HEADER_LEN, batches};
+use logbus_wire::batch::batches;
 
 /// Entries kept in memory behind the log's end: the engine reads back what it just wrote, to apply it.
 const TAIL: usize = 8_192;
@@ -33,62 +37,45 @@ const READ_BYTES: usize = 4 << 20;
 /// What the engine gets at a time while it applies entries.
 const STREAM_BYTES: usize = 256 << 10;
 
-/// How long the metadata log waits between two looks for room on its disk.
-const ROOM_PAUSE: Duration = Duration::from_millis(500);
-/// Looks for room before a vote is given up, and the node with it.
-const ROOM_LOOKS: u32 = 120;
+/// How long an observer's fetch waits for the writer thread before it is served from memory.
+const FETCH_LOCK_TIMEOUT: Duration = Duration::from_millis(5);
 
 fn io_error(e: impl std::fmt::Display) -> io::Error {
     io::Error::other(e.to_string())
 }
 
-/// The same, where who asked may wait for room.
-fn append_error(e: AppendError) -> io::Error {
-    let kind = if matches!(&e, AppendError::Log(fault) if fault.is_full()) {
-        io::ErrorKind::StorageFull
-    } else {
-        io::ErrorKind::Other
-    };
-    io::Error::new(kind, e.to_string())
-}
-
-/// The log, its newest entries, and what stands below it.
+/// The segment files. The writer thread holds this lock while it writes.
 struct Inner {
     log: Log,
     /// Bytes that the log has room for whatever others write to the disk.
     room: u64,
-    tail: VecDeque<Entry>,
     /// The batch in which the last read from disk ended, until the next append: at start the engine goes through the
     /// log 64 entries at a time, and a batch may have thousands.
     batch: Vec<Entry>,
     /// The last entry that the newest snapshot made unnecessary.
     purged: Option<LogId>,
-    vote: VoteFile,
-    /// Newest known members, for leaders' change records.
-    members: Membership,
 }
 
 pub(super) struct Shared {
     inner: Mutex<Inner>,
+    tail: Mutex<Tail>,
+    /// Ends the writer thread's wait for free space.
+    closing: AtomicBool,
     dir: PathBuf,
     node_id: i32,
 }
 
-/// Work for the thread that waits for the disk, in the order in which it must reach it.
-enum Job {
-    Flush(IOFlushed<Types>),
-    Vote(Vote, oneshot::Sender<Result<(), io::Error>>),
-    Close(oneshot::Sender<()>),
-}
-
-/// The log store: appends on the caller, waits for the disk on a thread of its own, one wait for all that waits.
+/// The log store. Appends go to memory at once; the writer thread writes and syncs them.
 pub(super) struct LogStore {
     shared: Arc<Shared>,
     jobs: Sender<Job>,
+    /// Newest known members, for leaders' change records.
+    members: Membership,
 }
 
 /// Closes the log in order once the engine has stopped.
 pub(super) struct Closer {
+    shared: Arc<Shared>,
     jobs: Sender<Job>,
     thread: Option<JoinHandle<()>>,
 }
@@ -100,7 +87,7 @@ pub(super) struct Reader {
 }
 
 impl LogStore {
-    pub(super) fn open(settings: &QuorumSettings, members: Membership) -> Result<(LogStore, Closer), QuorumError> {
+    pub(super) fn open(settings: &QuorumSettings, mut members: Membership) -> Result<(LogStore, Closer), QuorumError> {
         let dir = settings.metadata_dir.join(METADATA_DIR);
         let node_id = settings.node_id.get();
         let snapshot = checkpoints_in(&dir)?.last().map(|(name, _)| *name).filter(|name| name.end > Offset::ZERO);
@@ -112,23 +99,32 @@ impl LogStore {
         let purged = snapshot.map(|name| log_id(name.epoch, name.end + -1));
         let vote = VoteFile::open(&dir, node_id, settings.directory_id)?;
         let room = Space::of(&dir)?.reserve / 4;
-        let mut inner = Inner { log, room, tail: VecDeque::new(), batch: Vec::new(), purged, vote, members };
-        inner.doubt_vote()?;
-        inner.load(start).map_err(|e| QuorumError::Record { path: dir.clone(), reason: e.to_string() })?;
-        let shared = Arc::new(Shared { inner: Mutex::new(inner), dir, node_id });
+        let mut inner = Inner { log, room, batch: Vec::new(), purged };
+        inner.doubt_vote(&vote)?;
+        let mut tail = Tail { entries: VecDeque::new(), end: inner.end(), purged, vote: vote.vote() };
+        let loaded = inner.load(start, &mut tail, &mut members);
+        loaded.map_err(|e| QuorumError::Record { path: dir.clone(), reason: e.to_string() })?;
+        let (inner, tail) = (Mutex::new(inner), Mutex::new(tail));
+        let shared = Arc::new(Shared { inner, tail, closing: AtomicBool::new(false), dir, node_id });
         let (jobs, queue) = channel();
-        let worker = Arc::clone(&shared);
+        let writer = Writer::new(Arc::clone(&shared), vote);
         let thread = std::thread::Builder::new()
             .name("metadata-log".to_owned())
-            .spawn(move || write_out(&worker, &queue))
+            .spawn(move || writer.run(&queue))
             .map_err(|e| QuorumError::Engine(format!("cannot start a thread: {e}")))?;
-        let closer = Closer { jobs: jobs.clone(), thread: Some(thread) };
-        Ok((LogStore { shared, jobs }, closer))
+        let closer = Closer { shared: Arc::clone(&shared), jobs: jobs.clone(), thread: Some(thread) };
+        Ok((LogStore { shared, jobs, members }, closer))
+    }
+
+    /// Returns whether the latest snapshot ends inside a batch of the log.
+    pub(super) fn snapshot_splits_batch(&self) -> Result<bool, LogError> {
+        let inner = self.shared.inner.lock();
+        Ok(truncation::batch_across(&inner.log, inner.first())?.is_some())
     }
 
     /// The newest members that the log names, committed or not.
     pub(super) fn members(&self) -> Membership {
-        self.shared.inner.lock().members.clone()
+        self.members.clone()
     }
 
     pub(super) fn shared(&self) -> Arc<Shared> {
@@ -141,19 +137,60 @@ impl LogStore {
 }
 
 impl Shared {
-    /// Gives away what is kept for the metadata log. Whether there was something, so that it need not wait for room.
-    fn spend_reserve(&self, looks: u32, fault: &dyn std::fmt::Display) -> bool {
-        let spent = self.dir.parent().is_some_and(spend_reserve);
-        if !spent && looks == 0 {
-            tracing::warn!("the metadata log waits for room: {fault}");
+    /// Reads the entries in `from..to`. With `max_bytes` it may return only the first of them.
+    async fn read(self: &Arc<Self>, from: Offset, to: Offset, max_bytes: Option<usize>) -> io::Result<Vec<Entry>> {
+        let mut entries: Vec<Entry> = Vec::new();
+        let mut next = from;
+        loop {
+            let (from, until) = {
+                let tail = self.tail.lock();
+                let (from, to) = (next.max(tail.log_start()), to.min(tail.end));
+                // A concurrent purge must not leave a gap in the result.
+                if from >= to || entries.last().is_some_and(|entry| offset_of(&entry.log_id).next() != from) {
+                    return Ok(entries);
+                }
+                if from >= tail.first_cached() {
+                    entries.extend(tail.range(from, to).take(max_bytes.map_or(usize::MAX, |_| TAIL)).cloned());
+                    return Ok(entries);
+                }
+                (from, to.min(tail.first_cached()))
+            };
+            let shared = Arc::clone(self);
+            let read = move || shared.inner.lock().read_log(from, until, max_bytes.unwrap_or(usize::MAX));
+            let read = tokio::task::spawn_blocking(read).await.map_err(io_error)??;
+            next = read.last().map_or(until, |entry| offset_of(&entry.log_id).next());
+            entries.extend(read);
+            if max_bytes.is_some() && !entries.is_empty() {
+                return Ok(entries);
+            }
         }
-        spent
+    }
+
+    /// Serves a follower while the disk is busy or behind the high watermark. Returns no records if only the disk has them
+    /// or can tell where the follower diverges; the follower then fetches again.
+    fn read_committed_from_tail(&self, fetch: &FollowerFetch, high_watermark: Offset) -> Result<Stretch, LogError> {
+        let tail = self.tail.lock();
+        let log_start = tail.log_start();
+        let continues = tail.id_before(fetch.from).is_some_and(|id| epoch_of(&id) == fetch.last_epoch);
+        if !continues || fetch.from < tail.first_cached() {
+            // The follower must not take records for committed that were not compared with this log.
+            return Ok(Stretch::Batches { bytes: Bytes::new(), high_watermark: Offset::ZERO, log_start });
+        }
+        let entries: Vec<Entry> = tail.range(fetch.from, high_watermark).take(TAIL).cloned().collect();
+        drop(tail);
+        let batches = to_batches(&entries, self.node_id, &Membership::default(), TimestampMs::now())
+            .map_err(|e| LogError::Corrupt { path: self.dir.clone(), reason: e.to_string() })?;
+        Ok(Stretch::Batches { bytes: batches.concat().into(), high_watermark, log_start })
     }
 
     /// Reads for a follower: whole batches that end at or below `high_watermark`.
     pub(super) fn read_committed(&self, fetch: &FollowerFetch, high_watermark: Offset) -> Result<Stretch, LogError> {
         let FollowerFetch { from, last_epoch, most, .. } = *fetch;
-        let inner = self.inner.lock();
+        // A majority may commit records before this node has written them.
+        let inner = self.inner.try_lock_for(FETCH_LOCK_TIMEOUT);
+        let Some(inner) = inner.filter(|inner| from < inner.end() || high_watermark <= inner.end()) else {
+            return self.read_committed_from_tail(fetch, high_watermark);
+        };
         let log_start = inner.first();
         if from < log_start {
             let newest = checkpoints_in(&self.dir)?.pop().map(|(name, _)| name);
@@ -206,6 +243,7 @@ impl Shared {
 impl Closer {
     /// Waits until everything is on disk and the log is closed.
     pub(super) async fn close(mut self) {
+        self.shared.closing.store(true, Ordering::Release);
         let (done, wait) = oneshot::channel();
         if self.jobs.send(Job::Close(done)).is_ok() {
             let _ = wait.await;
@@ -216,64 +254,9 @@ impl Closer {
     }
 }
 
-/// The disk thread. Jobs that came while it waited are answered by one sync.
-fn write_out(shared: &Shared, queue: &Receiver<Job>) {
-    while let Ok(first) = queue.recv() {
-        let mut flushes = Vec::new();
-        let mut next = Some(first);
-        while let Some(job) = next {
-            match job {
-                Job::Flush(callback) => flushes.push(callback),
-                Job::Vote(vote, done) => {
-                    // Order between votes and entries matters: what came before goes first.
-                    flush(shared, &mut flushes);
-                    let _ = done.send(save(shared, &vote).map_err(io_error));
-                }
-                Job::Close(done) => {
-                    flush(shared, &mut flushes);
-                    let _ = shared.inner.lock().log.checkpoint(TimestampMs::now());
-                    let _ = done.send(());
-                    return;
-                }
-            }
-            next = queue.try_recv().ok();
-        }
-        flush(shared, &mut flushes);
-    }
-}
-
-/// Makes a vote durable. On a full disk the reserve is for that; without one it waits for room.
-fn save(shared: &Shared, vote: &Vote) -> Result<(), LogError> {
-    let mut looks = 0;
-    loop {
-        let saved = shared.inner.lock().vote.save(vote);
-        match saved {
-            Err(fault) if fault.is_full() && looks < ROOM_LOOKS => {
-                if !shared.spend_reserve(looks, &fault) {
-                    looks += 1;
-                    std::thread::sleep(ROOM_PAUSE);
-                }
-            }
-            saved => return saved,
-        }
-    }
-}
-
-fn flush(shared: &Shared, waiting: &mut Vec<IOFlushed<Types>>) {
-    if waiting.is_empty() {
-        return;
-    }
-    let ticket = shared.inner.lock().log.flush_ticket();
-    let result = match ticket {
-        Ok(None) => Ok(()),
-        Ok(Some(ticket)) => {
-            let synced = ticket.sync(); // without the lock: appends go on meanwhile
-            shared.inner.lock().log.flushed(&ticket, synced, TimestampMs::now())
-        }
-        Err(e) => Err(e),
-    };
-    for callback in waiting.drain(..) {
-        callback.io_completed(result.as_ref().map_err(io_error).copied());
+fn note_members(members: &mut Membership, entry: &Entry) {
+    if let EntryPayload::Membership(next) = &entry.payload {
+        *members = next.clone();
     }
 }
 
@@ -284,26 +267,20 @@ impl Inner {
 
     /// Holds the vote against the log: a node that gave it is never behind what it wrote since, unless the file lies. It
     /// might vote twice in a term.
-    fn doubt_vote(&self) -> Result<(), LogError> {
-        let term = self.vote.vote().map_or(-1, |vote| vote.leader_id.term);
+    fn doubt_vote(&self, file: &VoteFile) -> Result<(), LogError> {
+        let term = file.vote().map_or(-1, |vote| vote.leader_id.term);
         match self.log.latest_epoch() {
-            Some(epoch) if epoch.get() > term && self.vote.vote().is_some() => Err(LogError::Corrupt {
-                path: self.vote.path().to_owned(),
+            Some(epoch) if epoch.get() > term && file.vote().is_some() => Err(LogError::Corrupt {
+                path: file.path().to_owned(),
                 reason: format!("it says epoch {term}, and the log has records of epoch {epoch}"),
             }),
             _ => Ok(()),
         }
     }
 
-    fn note_members(&mut self, entry: &Entry) {
-        if let EntryPayload::Membership(members) = &entry.payload {
-            self.members = members.clone();
-        }
-    }
-
     /// Reads the log from `from` on, for the members that it names and for its tail: in pieces, as a log may be long
     /// and only its tail is kept.
-    fn load(&mut self, from: Offset) -> io::Result<()> {
+    fn load(&mut self, from: Offset, tail: &mut Tail, members: &mut Membership) -> io::Result<()> {
         let mut next = from;
         loop {
             let entries = self.read_log(next, self.end(), READ_BYTES)?;
@@ -318,67 +295,18 @@ impl Inner {
                     return Err(io::Error::other(format!("{file}: offset {offset} stands where {next} belongs")));
                 }
                 next = offset.next();
-                self.note_members(&entry);
-                self.tail.push_back(entry);
+                note_members(members, &entry);
+                tail.entries.push_back(entry);
             }
-            self.trim_tail();
+            tail.on_written(next);
         }
-    }
-
-    fn trim_tail(&mut self) {
-        let surplus = self.tail.len().saturating_sub(TAIL);
-        self.tail.drain(..surplus);
-        // A command of many records may have made it large once.
-        self.tail.shrink_to(2 * TAIL);
     }
 
     fn first(&self) -> Offset {
         self.purged.as_ref().map_or(Offset::ZERO, |id| offset_of(id).next())
     }
 
-    fn append(&mut self, entries: &[Entry], leader: i32) -> io::Result<()> {
-        let now = TimestampMs::now();
-        for entry in entries {
-            self.note_members(entry);
-        }
-        let built = to_batches(entries, leader, &self.members, now)?;
-        let parsed: Vec<(BatchHeader, &Vec<u8>)> = built
-            .iter()
-            .map(|raw| BatchHeader::parse(raw).map(|header| (header, raw)).map_err(io_error))
-            .collect::<Result<_, _>>()?;
-        let to_append: Vec<BatchToAppend<'_>> =
-            parsed.iter().map(|(header, raw)| BatchToAppend { header: *header, bytes: raw }).collect();
-        if !to_append.is_empty() {
-            self.log.append_as_follower(&to_append, now).map_err(append_error)?;
-            self.log.keep_room(self.room).map_err(io_error)?;
-        }
-        // Of a command of 100,000 records only the end is kept here.
-        let surplus = entries.len().saturating_sub(TAIL);
-        if surplus > 0 {
-            self.tail.clear();
-        }
-        self.tail.extend(entries[surplus..].iter().cloned());
-        self.trim_tail();
-        self.batch = Vec::new();
-        Ok(())
-    }
-
     /// Entries from `from` to below `to`, as far as `most` bytes of batches go.
-    fn read(&mut self, from: Offset, to: Offset, most: usize) -> io::Result<Vec<Entry>> {
-        let (from, to) = (from.max(self.first()), to.min(self.end()));
-        if from >= to {
-            return Ok(Vec::new());
-        }
-        match self.tail.front().map(|entry| offset_of(&entry.log_id)) {
-            Some(first) if from >= first => {
-                let at = (from - first) as usize;
-                let count = (to - from) as usize;
-                Ok(self.tail.iter().skip(at).take(count).cloned().collect())
-            }
-            _ => self.read_log(from, to, most),
-        }
-    }
-
     fn read_log(&mut self, from: Offset, to: Offset, most: usize) -> io::Result<Vec<Entry>> {
         let mut entries = Vec::new();
         let mut next = from;
@@ -408,7 +336,7 @@ impl Inner {
             for batch in batches(&raw) {
                 let (header, bytes) = batch.map_err(io_error)?;
                 if header.base_offset >= to {
-                    break;
+                    return Ok(entries);
                 }
                 if header.next_offset() > to {
                     self.batch.clear();
@@ -423,25 +351,9 @@ impl Inner {
         }
         Ok(entries)
     }
-
-    /// Cuts everything from `from` on. A batch that is cut through is written anew as far as it stays.
-    fn truncate(&mut self, from: Offset, leader: i32) -> io::Result<()> {
-        if from >= self.end() {
-            return Ok(());
-        }
-        let mut base = from;
-        if let Some(slice) = self.log.read(from, 1, self.end(), true).map_err(io_error)? {
-            let mut head = [0; HEADER_LEN];
-            slice.file.read_exact_at(&mut head, slice.position)?;
-            base = BatchHeader::parse(&head).map_err(io_error)?.base_offset.min(from);
-        }
-        let kept = self.read(base, from, usize::MAX)?;
-        self.log.truncate_to(base, TimestampMs::now()).map_err(io_error)?;
-        self.tail.retain(|entry| offset_of(&entry.log_id) < base);
-        self.batch = Vec::new();
-        self.append(&kept, leader)
-    }
 }
 
+#[cfg(test)]
+mod conformance;
 #[cfg(test)]
 mod tests;

@@ -9,8 +9,11 @@ use super::rpc::{PeerAnswer, PeerRequest};
 use super::types::Vote;
 use super::*;
 use crate::runtime::metadata::MetadataCache;
-use logbus_log::storage::{FormatRequest, METADATA_DIR, checkpoints_in, format_storage};
+use logbus_log::storage::{
+    CheckpointRecord, FormatRequest, METADATA_DIR, checkpoints_in, format_storage, read_checkpoint,
+};
 use logbus_state::metadata::{MetadataImage, bootstrap_records, record_version};
+use logbus_wire::batch::ControlRecordType;
 use logbus_wire::records::metadata::{
     BeginTransactionRecord, EndTransactionRecord, MetadataRecord, RemoveTopicRecord, TopicRecord,
 };
@@ -288,4 +291,62 @@ async fn a_directory_that_names_no_voters_is_not_started() {
     let settings = QuorumSettings { metadata_dir: dir.path().join("empty"), ..formatted(dir.path()) };
     let refused = start(&settings, |_| {}).await.err();
     assert!(matches!(refused, Some(QuorumError::NoVoters(_))), "{refused:?}");
+}
+
+/// Returns the latest snapshot's end offset and the types of its control records.
+fn latest_snapshot(settings: &QuorumSettings) -> (Offset, Vec<ControlRecordType>) {
+    let (name, path) = checkpoints_in(&settings.metadata_dir.join(METADATA_DIR)).unwrap().pop().unwrap();
+    let mut control = Vec::new();
+    read_checkpoint::<LogError>(&path, |record| {
+        if let CheckpointRecord::Control(kind, _) = record {
+            control.push(kind);
+        }
+        Ok(())
+    })
+    .unwrap();
+    (name.end, control)
+}
+
+#[tokio::test]
+async fn only_the_snapshot_of_a_dynamic_quorum_has_kraft_version_and_voters() {
+    let dir = tempfile::tempdir().unwrap();
+    let dynamic = formatted(dir.path());
+    let static_voters = vec![Voter { id: BrokerId(1), ..Voter::default() }];
+    let fixed = QuorumSettings { static_voters, metadata_dir: dir.path().join("static"), ..dynamic.clone() };
+    let both = vec![ControlRecordType::KRaftVersion, ControlRecordType::KRaftVoters];
+    for (settings, expected) in [(dynamic, both), (fixed, Vec::new())] {
+        let node = Node::start(&settings).await;
+        node.write(&[topic(1)]).await;
+        snapshot_of(&node, &settings).await;
+        node.quorum.shutdown().await;
+        assert_eq!(latest_snapshot(&settings).1, expected);
+    }
+}
+
+#[tokio::test]
+async fn a_snapshot_that_a_transaction_follows_directly_is_replaced() {
+    let dir = tempfile::tempdir().unwrap();
+    let settings = formatted(dir.path());
+    let node = Node::start(&settings).await;
+    node.write(&bootstrap_records()).await;
+    snapshot_of(&node, &settings).await;
+    let begin = MetadataRecord::BeginTransactionRecord(BeginTransactionRecord::default());
+    let end = MetadataRecord::EndTransactionRecord(EndTransactionRecord::default());
+    let last = node.write(&[begin, topic(1), topic(2), end]).await;
+    node.quorum.shutdown().await;
+    assert_eq!(latest_snapshot(&settings).0, last.next());
+}
+
+#[tokio::test]
+async fn every_proposal_starts_a_batch_even_within_one_millisecond() {
+    let dir = tempfile::tempdir().unwrap();
+    let node = Node::start(&formatted(dir.path())).await;
+    let mut waiting = Vec::new();
+    for n in 0..100 {
+        waiting.push(node.quorum.propose(node.epoch, vec![topic(n).to_value(0)]).await.unwrap());
+    }
+    waiting.pop().unwrap().await.unwrap();
+    node.quorum.shutdown().await;
+    let segment = std::fs::read(dir.path().join(METADATA_DIR).join("00000000000000000000.log")).unwrap();
+    assert_eq!(logbus_wire::batch::batches(&segment).count(), 101, "the leader change and one for each proposal");
 }

@@ -1,15 +1,20 @@
 //! Voters come and go, one at a time (KIP-853).
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
+use std::time::Duration;
 
 use openraft::async_runtime::watch::WatchReceiver as _;
-use openraft::{ChangeMembers, EntryPayload, Precondition, Raft};
+use openraft::{ChangeMembers, EntryPayload, Instant as _, Precondition, Raft};
 
 use super::machine::StateMachine;
 use super::types::{StoredMembership, Types, Value, Voter, kraft_version_of, membership_of, voters_of};
 use logbus_model::{BrokerId, ErrorCode, TimestampMs, Uuid};
+use logbus_state::voters::{QuorumView, ReplicaKey, VoterSetChange, validate_voter_change};
 use logbus_wire::records::control::KRaftVersionRecord;
 use logbus_wire::schema::Message as _;
+
+/// A voter that responded within this time counts as live.
+const LIVE_WITHIN: Duration = Duration::from_secs(2);
 
 /// A change of the set of voters.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -48,48 +53,34 @@ impl VoterRefusal {
     }
 }
 
-/// The voters after a change.
-///
-/// # Errors
-/// [`VoterRefusal`] for one who votes already, or does not, or a quorum whose voters stand in files.
-pub(super) fn changed(voters: &[Voter], change: &VoterChange) -> Result<Vec<Voter>, VoterRefusal> {
-    if voters.iter().any(|voter| voter.directory_id.is_zero()) {
-        return Err(VoterRefusal::new(
-            ErrorCode::UnsupportedVersion,
-            "Cluster doesn't support changing voters: they are named by controller.quorum.voters (kraft.version 0).",
-        ));
-    }
-    let unknown = |id: BrokerId, directory_id: Uuid| {
-        let text = format!("The voter id {id} with directory id {directory_id} is not in the set of voters.");
-        VoterRefusal::new(ErrorCode::VoterNotFound, text)
+const fn key_of(voter: &Voter) -> ReplicaKey {
+    ReplicaKey { id: voter.id, directory_id: voter.directory_id }
+}
+
+/// Validates a change against the leader's current state, and returns the voters after it.
+pub(super) fn validate(
+    raft: &Raft<Types, StateMachine>,
+    change: &VoterChange,
+    caught_up_observers: &[ReplicaKey],
+) -> Result<(StoredMembership, Vec<Voter>), VoterRefusal> {
+    let stored = settled(raft)?;
+    let mut voters = voters_of(stored.membership());
+    let (requested, new) = match change {
+        VoterChange::Add(new) => (VoterSetChange::Add(key_of(new)), Some(new)),
+        VoterChange::Update(new) => (VoterSetChange::Update(key_of(new)), Some(new)),
+        &VoterChange::Remove { id, directory_id } => (VoterSetChange::Remove(ReplicaKey { id, directory_id }), None),
+        VoterChange::Name { .. } => return Ok((stored, voters)),
     };
-    let mut voters = voters.to_vec();
-    match change {
-        VoterChange::Add(new) => {
-            if voters.iter().any(|voter| voter.id == new.id) {
-                let text = format!("The voter id {} is already in the set of voters.", new.id);
-                return Err(VoterRefusal::new(ErrorCode::DuplicateVoter, text));
-            }
-            voters.push(new.clone());
-        }
-        VoterChange::Remove { id, directory_id } => {
-            let before = voters.len();
-            voters.retain(|voter| voter.id != *id || voter.directory_id != *directory_id);
-            if voters.len() == before {
-                return Err(unknown(*id, *directory_id));
-            }
-            if voters.is_empty() {
-                let text = "The last voter cannot be removed: nobody would be left to decide.";
-                return Err(VoterRefusal::new(ErrorCode::InvalidRequest, text));
-            }
-        }
-        VoterChange::Update(new) => {
-            let same = |voter: &&mut Voter| voter.id == new.id && voter.directory_id == new.directory_id;
-            *voters.iter_mut().find(same).ok_or_else(|| unknown(new.id, new.directory_id))? = new.clone();
-        }
-        VoterChange::Name { .. } => {}
-    }
-    Ok(voters)
+    let metrics = raft.metrics().borrow_watched().clone();
+    let responded = metrics.heartbeat.iter().flatten();
+    let live = responded.filter(|(_, at)| at.as_ref().is_some_and(|at| at.elapsed() < LIVE_WITHIN)).map(|(id, _)| *id);
+    let live_voters: Vec<BrokerId> = live.chain([metrics.id]).map(BrokerId).collect();
+    let keys: Vec<ReplicaKey> = voters.iter().map(key_of).collect();
+    let quorum = QuorumView { voters: &keys, live_voters: &live_voters, caught_up_observers };
+    let keys = validate_voter_change(&quorum, requested).map_err(|e| VoterRefusal::new(e.code, e.text()))?;
+    voters.retain(|voter| keys.contains(&key_of(voter)) && new.is_none_or(|new| new.id != voter.id));
+    voters.extend(new.cloned());
+    Ok((stored, voters))
 }
 
 /// The voters that files name, as the log will name them: `told` has what they have said of themselves.
@@ -128,24 +119,6 @@ pub(super) async fn name(
     append(raft, &stored, &voters).await
 }
 
-/// Has a change committed. `following` are the observers that have everything, whom alone a vote may be given.
-pub(super) async fn change(
-    raft: &Raft<Types, StateMachine>,
-    change: &VoterChange,
-    following: &BTreeSet<BrokerId>,
-) -> Result<(), VoterRefusal> {
-    let stored = settled(raft)?;
-    let voters = changed(&voters_of(stored.membership()), change)?;
-    if let VoterChange::Add(new) = change
-        && !following.contains(&new.id)
-    {
-        // A vote for one that lags would leave the quorum with less than it had.
-        let text = format!("New voter {} is not caught up with the metadata log.", new.id);
-        return Err(VoterRefusal::new(ErrorCode::RequestTimedOut, text));
-    }
-    append(raft, &stored, &voters).await
-}
-
 /// The membership, if no change of it is under way.
 fn settled(raft: &Raft<Types, StateMachine>) -> Result<StoredMembership, VoterRefusal> {
     let stored = raft.metrics().borrow_watched().membership_config.clone();
@@ -157,7 +130,8 @@ fn settled(raft: &Raft<Types, StateMachine>) -> Result<StoredMembership, VoterRe
     Ok(StoredMembership::clone(&stored))
 }
 
-async fn append(
+/// Commits a new voter set, unless the current one is no longer `stored`.
+pub(super) async fn append(
     raft: &Raft<Types, StateMachine>,
     stored: &StoredMembership,
     voters: &[Voter],
@@ -183,32 +157,6 @@ mod tests {
         Voter { id: BrokerId(id), directory_id: Uuid(1000 + id as u128), endpoints: Vec::new() }
     }
 
-    fn ids(outcome: &Result<Vec<Voter>, VoterRefusal>) -> Vec<i32> {
-        outcome.as_ref().unwrap().iter().map(|voter| voter.id.get()).collect()
-    }
-
-    fn code(outcome: Result<Vec<Voter>, VoterRefusal>) -> ErrorCode {
-        outcome.unwrap_err().code
-    }
-
-    #[test]
-    fn voters_come_and_go_one_at_a_time() {
-        let voters = [voter(1), voter(2)];
-        assert_eq!(ids(&changed(&voters, &VoterChange::Add(voter(3)))), [1, 2, 3]);
-        let remove = VoterChange::Remove { id: BrokerId(1), directory_id: Uuid(1001) };
-        assert_eq!(ids(&changed(&voters, &remove)), [2]);
-        assert_eq!(code(changed(&voters[..1], &remove)), ErrorCode::InvalidRequest);
-    }
-
-    #[test]
-    fn one_who_is_in_or_is_not_is_refused() {
-        let voters = [voter(1), voter(2)];
-        assert_eq!(code(changed(&voters, &VoterChange::Add(voter(2)))), ErrorCode::DuplicateVoter);
-        let other_disk = VoterChange::Remove { id: BrokerId(1), directory_id: Uuid(7) };
-        assert_eq!(code(changed(&voters, &other_disk)), ErrorCode::VoterNotFound);
-        assert_eq!(code(changed(&voters, &VoterChange::Update(voter(9)))), ErrorCode::VoterNotFound);
-    }
-
     #[test]
     fn voters_that_files_name_are_named_by_the_log_once_all_have_told_of_their_directories() {
         let standing = [1, 2].map(|id| Voter { directory_id: Uuid::ZERO, ..voter(id) });
@@ -218,11 +166,5 @@ mod tests {
         assert!(refusal.message.starts_with("Voter 2 has not told"), "{}", refusal.message);
         told.insert(BrokerId(2), voter(2));
         assert_eq!(named(&standing, &told), Ok(vec![voter(1), voter(2)]));
-    }
-
-    #[test]
-    fn voters_that_stand_in_files_are_not_changed_by_requests() {
-        let standing = [Voter { directory_id: Uuid::ZERO, ..voter(1) }];
-        assert_eq!(code(changed(&standing, &VoterChange::Add(voter(2)))), ErrorCode::UnsupportedVersion);
     }
 }

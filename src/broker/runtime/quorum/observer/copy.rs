@@ -9,12 +9,13 @@ use bytes::Bytes;
 use openraft::EntryPayload;
 use tokio::sync::watch;
 
-use super::super::entries::{from_batch, starting_at, voters_record};
+use super::super::entries::{from_batch, starting_at};
 use super::super::machine::{Publish, load, write};
-use super::super::segments;
+use super::super::snapshot_check::SnapshotCheck;
 use super::super::types::{Membership, epoch_of, kraft_version_of, membership_of, offset_of, voters_by, voters_of};
 use super::super::vote_file::VoteFile;
 use super::super::{QuorumError, QuorumSettings, Voter};
+use super::super::{segments, truncation};
 use logbus_log::storage::{CheckpointName, METADATA_DIR, checkpoints_in};
 use logbus_log::{AppendError, BatchToAppend, Log, LogError, ReadError};
 use logbus_model::{BrokerId, LeaderEpoch, Offset, TimestampMs};
@@ -43,8 +44,10 @@ pub(super) struct Copy {
     high_watermark: Offset,
     /// The newest snapshot, behind which the log begins.
     snapshot: Option<CheckpointName>,
+    snapshot_check: SnapshotCheck,
     bytes_since_snapshot: u64,
     snapshot_after_bytes: u64,
+    is_closed: bool,
 }
 
 impl std::fmt::Debug for Copy {
@@ -66,14 +69,19 @@ impl Copy {
         let mut loader = MetadataLoader::default();
         let static_voters = membership_of(&settings.static_voters);
         let (mut members, mut last_timestamp) = (static_voters.clone(), TimestampMs::NONE);
+        let mut snapshot_check = SnapshotCheck::written(Offset::ZERO, &Membership::default());
         if let Some((name, path)) = &newest {
             let loaded = load(path, Some(*name))?;
             members = voters_by(loaded.membership, &static_voters);
             last_timestamp = loaded.timestamp;
+            snapshot_check = loaded.check;
             publish(loader.replace(loaded.image));
         }
         let start = newest.as_ref().map_or(Offset::ZERO, |(name, _)| name.end);
         let log = segments::open(settings, &dir, start)?;
+        if truncation::batch_across(&log, start)?.is_some() {
+            snapshot_check.on_split_batch();
+        }
         let vote = VoteFile::open(&dir, settings.node_id.get(), settings.directory_id)?;
         let image = loader.stable().clone();
         let copy = Copy {
@@ -89,6 +97,8 @@ impl Copy {
             applied: start,
             high_watermark: start,
             snapshot: newest.map(|(name, _)| name),
+            snapshot_check,
+            is_closed: false,
             bytes_since_snapshot: 0,
             snapshot_after_bytes: settings.snapshot_after_bytes,
         };
@@ -161,7 +171,7 @@ impl Copy {
             ));
         }
         tracing::info!(offset = to.get(), "cutting the metadata log where the leader's differs");
-        self.log.truncate_to(to, TimestampMs::now()).map(drop)
+        truncation::truncate(&mut self.log, to)
     }
 
     /// Applies what is committed.
@@ -185,7 +195,8 @@ impl Copy {
             }
         }
         self.tell_voters();
-        if self.bytes_since_snapshot >= self.snapshot_after_bytes && !self.loader.in_transaction() {
+        let is_due = self.bytes_since_snapshot >= self.snapshot_after_bytes;
+        if (is_due || self.snapshot_check.needs_replacing(self.loader.stable())) && !self.loader.in_transaction() {
             self.write_snapshot()?;
         }
         Ok(())
@@ -216,18 +227,23 @@ impl Copy {
         for entry in entries {
             let (offset, epoch) = (offset_of(&entry.log_id), epoch_of(&entry.log_id));
             match entry.payload {
-                EntryPayload::Normal(value) if value.is_kraft_version => self.loader.skip(offset, epoch),
+                EntryPayload::Normal(value) if value.is_kraft_version => {
+                    self.loader.skip(offset, epoch);
+                    self.snapshot_check.on_kraft_version();
+                }
                 EntryPayload::Normal(value) => {
                     self.last_timestamp = TimestampMs(value.timestamp);
                     self.bytes_since_snapshot += value.bytes.len() as u64;
                     let (record, _) = MetadataRecord::from_value(value.bytes.into())
                         .map_err(|e| corrupt(&self.dir, format!("offset {offset}: {e}")))?;
+                    self.snapshot_check.on_record(offset, &record);
                     self.loader.load(offset, epoch, &record).map_err(|e| corrupt(&self.dir, e))?;
                 }
                 EntryPayload::Blank => self.loader.skip(offset, epoch),
                 EntryPayload::Membership(members) => {
                     self.loader.skip(offset, epoch);
                     self.loader.set_kraft_version(kraft_version_of(&members));
+                    self.snapshot_check.on_voters(&members);
                     self.members = members;
                 }
             }
@@ -242,8 +258,8 @@ impl Copy {
         if image.offset() < Offset::ZERO || self.snapshot.is_some_and(|name| image.offset().next() <= name.end) {
             return Ok(());
         }
-        let voters = voters_record(&self.members).map_err(|e| corrupt(&self.dir, e))?;
-        let path = write(&image, &self.dir, self.last_timestamp, &voters)?;
+        let path = write(&image, &self.dir, self.last_timestamp, &self.members)?;
+        self.snapshot_check = SnapshotCheck::written(image.offset().next(), &self.members);
         tracing::info!(offset = image.offset().get(), "wrote metadata snapshot {}", path.display());
         let position = image.position();
         self.begin_behind(CheckpointName { end: position.offset.next(), epoch: position.epoch })
@@ -292,6 +308,7 @@ impl Copy {
         })?;
         self.members = voters_by(loaded.membership, &self.static_voters);
         self.last_timestamp = loaded.timestamp;
+        self.snapshot_check = loaded.check;
         let update = self.loader.replace(loaded.image);
         self.log.truncate_fully_and_start_at(name.end, TimestampMs::now())?;
         self.applied = name.end;
@@ -301,8 +318,14 @@ impl Copy {
         Ok(())
     }
 
+    /// Returns whether the log was closed; its files may belong to a voter's log store by now.
+    pub(super) const fn is_closed(&self) -> bool {
+        self.is_closed
+    }
+
     /// Closes the log in order.
     pub(super) fn close(&mut self) -> Result<(), LogError> {
+        self.is_closed = true;
         self.log.checkpoint(TimestampMs::now()).map(drop)
     }
 }
@@ -361,6 +384,8 @@ mod tests {
         let (home, own) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
         let (mut leader, closer) = LogStore::open(&settings(home.path()), Membership::default()).unwrap();
         leader.append(topics(1, 0..10), IOFlushed::noop()).await.unwrap();
+        // A vote is saved after the appends before it.
+        leader.save_vote(&Vote::new(1, 4)).await.unwrap();
         let mut copy = open(own.path());
         copy.append(&batch(1, 0..6)).unwrap();
 

@@ -55,6 +55,7 @@ pub(super) struct Channels {
     pub(super) known: watch::Receiver<Known>,
     pub(super) leadership: watch::Receiver<Leadership>,
     pub(super) failure: watch::Receiver<Option<String>>,
+    pub(super) high_watermark: watch::Receiver<Offset>,
 }
 
 /// The task that follows.
@@ -70,6 +71,7 @@ pub(super) struct Follower {
     known: watch::Sender<Known>,
     leadership: watch::Sender<Leadership>,
     failure: watch::Sender<Option<String>>,
+    high_watermark: watch::Sender<Offset>,
 }
 
 /// Why a round with a controller came to nothing.
@@ -117,6 +119,7 @@ impl Follower {
         let (known, known_seen) = watch::channel(Known { epoch: LeaderEpoch::NONE, addresses, ..Known::default() });
         let (leadership, leadership_seen) = watch::channel(Leadership::default());
         let (failure, failure_seen) = watch::channel(None);
+        let (high_watermark, high_watermark_seen) = watch::channel(copy.lock().high_watermark());
         let follower = Follower {
             node_id: settings.node_id,
             directory_id: settings.directory_id,
@@ -129,8 +132,14 @@ impl Follower {
             known,
             leadership,
             failure,
+            high_watermark,
         };
-        let channels = Channels { known: known_seen, leadership: leadership_seen, failure: failure_seen };
+        let channels = Channels {
+            known: known_seen,
+            leadership: leadership_seen,
+            failure: failure_seen,
+            high_watermark: high_watermark_seen,
+        };
         Ok((follower, channels))
     }
 
@@ -155,6 +164,24 @@ impl Follower {
                 }
             }
         }
+    }
+
+    /// Runs disk work on a blocking thread, so that a slow sync does not delay this broker's heartbeats.
+    async fn with_copy<T: Send + 'static>(
+        &self,
+        work: impl FnOnce(&mut Copy) -> Result<T, LogError> + Send + 'static,
+    ) -> Result<T, FollowError> {
+        let (copy, high_watermark) = (Arc::clone(&self.copy), self.high_watermark.clone());
+        let done = tokio::task::spawn_blocking(move || {
+            let mut copy = copy.lock();
+            if copy.is_closed() {
+                return Err(FollowError::Remote("the node is shutting down".to_owned()));
+            }
+            let result = work(&mut copy)?;
+            high_watermark.send_replace(copy.high_watermark());
+            Ok(result)
+        });
+        done.await.map_err(|e| FollowError::Remote(e.to_string()))?
     }
 
     fn forget_leader(&self) {
@@ -237,22 +264,24 @@ impl Follower {
             code => return Err(refused("Fetch of the metadata log", code.code())),
         }
         let Leadership { leader, epoch, .. } = *self.leadership.borrow();
-        self.copy.lock().follow(leader, epoch)?;
+        self.with_copy(move |copy| copy.follow(leader, epoch)).await?;
         if data.snapshot_id.end_offset >= 0 {
             let name =
                 CheckpointName { end: Offset(data.snapshot_id.end_offset), epoch: LeaderEpoch(data.snapshot_id.epoch) };
             return self.fetch_snapshot(&connection, name).await;
         }
-        let mut copy = self.copy.lock();
         if data.diverging_epoch.epoch >= 0 || data.diverging_epoch.end_offset >= 0 {
-            copy.truncate(LeaderEpoch(data.diverging_epoch.epoch), Offset(data.diverging_epoch.end_offset))?;
-            return Ok(());
+            let (epoch, end) = (LeaderEpoch(data.diverging_epoch.epoch), Offset(data.diverging_epoch.end_offset));
+            return self.with_copy(move |copy| copy.truncate(epoch, end)).await;
         }
-        if let Some(records) = &data.records {
-            copy.append(records)?;
-        }
-        copy.commit(Offset(data.high_watermark))?;
-        Ok(())
+        let (records, high_watermark) = (data.records.clone(), Offset(data.high_watermark));
+        self.with_copy(move |copy| {
+            if let Some(records) = &records {
+                copy.append(records)?;
+            }
+            copy.commit(high_watermark)
+        })
+        .await
     }
 
     fn fetch(&self, end: Offset, last_epoch: LeaderEpoch) -> FetchRequest {
@@ -282,7 +311,7 @@ impl Follower {
 
     async fn fetch_snapshot(&self, connection: &Connection, name: CheckpointName) -> Result<(), FollowError> {
         tracing::info!(end = name.end.get(), "fetching a metadata snapshot");
-        let (path, file) = self.copy.lock().incoming(name)?;
+        let (path, file) = self.with_copy(move |copy| copy.incoming(name)).await?;
         let mut position: i64 = 0;
         loop {
             let partition = FetchSnapshotRequestPartitionSnapshot {
@@ -315,11 +344,13 @@ impl Follower {
             file.write_all_at(&piece.unaligned_records, position as u64).map_err(|e| io("write to", e))?;
             position += piece.unaligned_records.len() as i64;
             if position >= piece.size {
-                file.sync_all().map_err(|e| io("sync", e))?;
                 break;
             }
         }
-        self.copy.lock().install(name, &path)?;
-        Ok(())
+        self.with_copy(move |copy| {
+            file.sync_all().map_err(|source| LogError::Io { action: "sync", path: path.clone(), source })?;
+            copy.install(name, &path)
+        })
+        .await
     }
 }

@@ -18,14 +18,14 @@ use tokio::task::JoinHandle;
 use self::copy::Copy;
 use self::follow::{Follower, Known};
 use super::machine::Publish;
-use super::rpc::{PeerAnswer, PeerRequest};
+use super::rpc::{NOT_A_VOTER, PeerAnswer, PeerRequest};
 use super::types::is_vote_of;
 use super::{
     Committed, FollowerFetch, Leadership, ProposeError, Quorum, QuorumError, QuorumSettings, QuorumStatus, Stretch,
     Voter, VoterChange, VoterRefusal,
 };
 use logbus_log::LogError;
-use logbus_model::{BrokerId, ErrorCode, LeaderEpoch, Uuid};
+use logbus_model::{BrokerId, ErrorCode, LeaderEpoch, Offset, Uuid};
 use logbus_state::metadata::{MetadataImage, MetadataUpdate};
 
 /// A quorum that this node follows.
@@ -34,6 +34,7 @@ pub struct ObserverQuorum {
     known: watch::Receiver<Known>,
     leadership: watch::Receiver<Leadership>,
     failure: watch::Receiver<Option<String>>,
+    high_watermark: watch::Receiver<Offset>,
     voters: watch::Receiver<Option<Vec<Voter>>>,
     copy: Arc<Mutex<Copy>>,
     summoned: watch::Sender<bool>,
@@ -64,6 +65,7 @@ pub fn observe(
         known: channels.known,
         leadership: channels.leadership,
         failure: channels.failure,
+        high_watermark: channels.high_watermark,
         voters,
         copy,
         summoned: watch::channel(false).0,
@@ -107,7 +109,7 @@ impl Quorum for ObserverQuorum {
 
     fn status(&self) -> QuorumStatus {
         let leadership = *self.leadership.borrow();
-        let high_watermark = self.copy.lock().high_watermark();
+        let high_watermark = *self.high_watermark.borrow();
         QuorumStatus { leadership, high_watermark, voters: Vec::new(), observers: Vec::new(), endpoints: Vec::new() }
     }
 
@@ -117,13 +119,20 @@ impl Quorum for ObserverQuorum {
     }
 
     fn answer_peer(&self, request: Bytes) -> Pin<Box<dyn Future<Output = Bytes> + Send + '_>> {
-        // A leader that counts on the disk that this node had before does not mean the one that it has now.
-        if let Ok((voter, PeerRequest::Append(_))) = PeerRequest::read(request, &self.cluster_id, self.node_id.get())
-            && is_vote_of(voter, self.directory_id)
-        {
-            self.summoned.send_replace(true);
-        }
-        let answer = PeerAnswer::Refused("this node has no vote".to_owned());
+        let reason = match PeerRequest::read(request, &self.cluster_id, self.node_id.get()) {
+            // A leader that counts on the disk that this node had before does not mean the one that it has now.
+            Ok((voter, _)) if !is_vote_of(voter, self.directory_id) => {
+                format!("the request is for directory id {voter}, but this node has {}", self.directory_id)
+            }
+            Ok((_, request)) => {
+                if matches!(request, PeerRequest::Append(_) | PeerRequest::Heartbeat(_)) {
+                    self.summoned.send_replace(true);
+                }
+                NOT_A_VOTER.to_owned()
+            }
+            Err(error) => error.to_string(),
+        };
+        let answer = PeerAnswer::Refused(reason);
         Box::pin(std::future::ready(answer.write().into()))
     }
 

@@ -5,17 +5,15 @@ use std::io;
 use std::ops::{Bound, RangeBounds, RangeInclusive};
 use std::sync::Arc;
 
-use futures_util::{Stream, TryStreamExt as _, future, stream};
+use futures_util::{Stream, TryStreamExt as _, stream};
 use openraft::OptionalSend;
-use openraft::entry::RaftEntry as _;
 use openraft::storage::{IOFlushed, LogState, RaftLogReader, RaftLogStorage};
 use tokio::sync::oneshot;
 
-use super::{Job, LogStore, READ_BYTES, ROOM_PAUSE, Reader, STREAM_BYTES, io_error};
+use super::{Job, LogStore, READ_BYTES, Reader, STREAM_BYTES, note_members};
+use crate::runtime::quorum::entries::to_batches;
 use crate::runtime::quorum::types::{Entry, LogId, Types, Vote, log_id, offset_of};
-use logbus_log::LogError;
-use logbus_log::storage::checkpoints_in;
-use logbus_model::{LeaderEpoch, Offset, TimestampMs};
+use logbus_model::{Offset, TimestampMs};
 
 fn bounds(range: &impl RangeBounds<u64>) -> (Offset, Offset) {
     let offset = |n: u64| Offset(i64::try_from(n).unwrap_or(i64::MAX));
@@ -38,12 +36,12 @@ impl RaftLogReader<Types> for Reader {
         range: RB,
     ) -> Result<Vec<Entry>, io::Error> {
         let (from, to) = bounds(&range);
-        self.shared.inner.lock().read(from, to, usize::MAX)
+        self.shared.read(from, to, None).await
     }
 
     async fn limited_get_log_entries(&mut self, start: u64, end: u64) -> Result<Vec<Entry>, io::Error> {
         let (from, to) = bounds(&(start..end));
-        self.shared.inner.lock().read(from, to, READ_BYTES)
+        self.shared.read(from, to, Some(READ_BYTES)).await
     }
 
     async fn entries_stream<RB>(&mut self, range: RB) -> impl Stream<Item = io::Result<Entry>> + OptionalSend
@@ -53,18 +51,19 @@ impl RaftLogReader<Types> for Reader {
         // In pieces: a whole command, or a whole log at start, in memory at once would leave the heap at that size.
         let (from, to) = bounds(&range);
         let shared = Arc::clone(&self.shared);
-        stream::try_unfold((from, to), move |(from, to)| {
-            let piece = shared.inner.lock().read(from, to, STREAM_BYTES);
-            future::ready(piece.map(|piece| {
-                let next = piece.last().map(|entry| offset_of(&entry.log_id).next())?;
-                Some((stream::iter(piece.into_iter().map(Ok)), (next, to)))
-            }))
-        })
-        .try_flatten()
+        let pieces = stream::try_unfold(from, move |from| {
+            let shared = Arc::clone(&shared);
+            async move {
+                let piece = shared.read(from, to, Some(STREAM_BYTES)).await?;
+                let next = piece.last().map(|entry| offset_of(&entry.log_id).next());
+                io::Result::Ok(next.map(|next| (stream::iter(piece.into_iter().map(Ok)), next)))
+            }
+        });
+        Box::pin(pieces.try_flatten())
     }
 
     async fn read_vote(&mut self) -> Result<Option<Vote>, io::Error> {
-        Ok(self.shared.inner.lock().vote.vote())
+        Ok(self.shared.tail.lock().vote)
     }
 
     async fn get_key_log_ids(&mut self, range: RangeInclusive<LogId>) -> Result<Vec<LogId>, io::Error> {
@@ -83,16 +82,12 @@ impl RaftLogStorage<Types> for LogStore {
     type LogReader = Reader;
 
     async fn get_log_state(&mut self) -> Result<LogState<Types>, io::Error> {
-        let inner = self.shared.inner.lock();
-        let end = inner.end();
-        let last = match inner.tail.back() {
-            Some(entry) => Some(entry.log_id()),
-            None if end > inner.first() => {
-                Some(log_id(inner.log.epoch_at(end + -1).unwrap_or(LeaderEpoch(0)), end + -1))
-            }
-            None => inner.purged,
+        let (purged, end) = {
+            let tail = self.shared.tail.lock();
+            (tail.purged, tail.end)
         };
-        Ok(LogState { last_purged_log_id: inner.purged, last_log_id: last })
+        let last = self.shared.read(end + -1, end, None).await?.pop().map(|entry| entry.log_id);
+        Ok(LogState { last_purged_log_id: purged, last_log_id: last.or(purged) })
     }
 
     async fn get_log_reader(&mut self) -> Reader {
@@ -111,55 +106,26 @@ impl RaftLogStorage<Types> for LogStore {
         I::IntoIter: OptionalSend,
     {
         let entries: Vec<Entry> = entries.into_iter().collect();
-        let mut looks = 0;
-        loop {
-            let appended = {
-                let mut inner = self.shared.inner.lock();
-                let leader = inner.vote.vote().map_or(self.shared.node_id, |vote| vote.leader_id.voted_for);
-                inner.append(&entries, leader)
-            };
-            match appended {
-                // The engine ends at the first fault, and the node with it. This one passes.
-                Err(fault) if fault.kind() == io::ErrorKind::StorageFull => {
-                    if !self.shared.spend_reserve(looks, &fault) {
-                        looks = looks.saturating_add(1);
-                        tokio::time::sleep(ROOM_PAUSE).await;
-                    }
-                }
-                appended => break appended?,
-            }
+        for entry in &entries {
+            note_members(&mut self.members, entry);
         }
-        self.jobs.send(Job::Flush(callback)).map_err(|_| Self::stopped())
+        let leader = self.shared.tail.lock().vote.map_or(self.shared.node_id, |vote| vote.leader_id.voted_for);
+        let batches = to_batches(&entries, leader, &self.members, TimestampMs::now())?;
+        self.shared.tail.lock().append(entries);
+        self.jobs.send(Job::Append(batches, callback)).map_err(|_| Self::stopped())
     }
 
     async fn truncate_after(&mut self, last: Option<LogId>) -> Result<(), io::Error> {
-        let mut inner = self.shared.inner.lock();
-        let leader = inner.vote.vote().map_or(self.shared.node_id, |vote| vote.leader_id.voted_for);
-        inner.truncate(last.map_or(Offset::ZERO, |id| offset_of(&id).next()), leader)
+        let from = last.map_or(Offset::ZERO, |id| offset_of(&id).next());
+        let (done, wait) = oneshot::channel();
+        self.jobs.send(Job::Truncate(from, done)).map_err(|_| Self::stopped())?;
+        wait.await.map_err(|_| Self::stopped())??;
+        self.shared.tail.lock().truncate(from);
+        Ok(())
     }
 
     async fn purge(&mut self, id: LogId) -> Result<(), io::Error> {
-        let mut inner = self.shared.inner.lock();
-        let start = offset_of(&id).next();
-        let now = TimestampMs::now();
-        if start > inner.end() {
-            inner.log.truncate_fully_and_start_at(start, now).map_err(io_error)?;
-        } else {
-            inner.log.delete_records(start).map_err(io_error)?;
-            inner.log.delete_old_segments(start, now).map_err(io_error)?;
-            inner.log.purge_retired(now).map_err(io_error)?;
-        }
-        inner.tail.retain(|entry| offset_of(&entry.log_id) >= start);
-        inner.purged = Some(id);
-        drop(inner);
-        // Older snapshots are needed no longer: the log begins behind the newest.
-        for (name, path) in checkpoints_in(&self.shared.dir).map_err(io_error)? {
-            if name.end < start {
-                std::fs::remove_file(&path)
-                    .map_err(|source| LogError::Io { action: "delete", path, source })
-                    .map_err(io_error)?;
-            }
-        }
-        Ok(())
+        self.shared.tail.lock().purge(id);
+        self.jobs.send(Job::Purge(id)).map_err(|_| Self::stopped())
     }
 }

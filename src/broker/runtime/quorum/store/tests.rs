@@ -1,12 +1,12 @@
 use futures_util::TryStreamExt as _;
-use openraft::storage::{RaftLogReader as _, RaftLogStorage as _};
+use openraft::storage::{IOFlushed, RaftLogReader as _, RaftLogStorage as _};
 
 use super::*;
-use crate::runtime::quorum::types::{Value, membership_of};
+use crate::runtime::quorum::types::{Value, Vote, membership_of};
 use crate::runtime::quorum::{QuorumSettings, Voter};
 use logbus_model::{BrokerId, Uuid};
 
-fn settings(dir: &std::path::Path) -> QuorumSettings {
+pub(super) fn settings(dir: &std::path::Path) -> QuorumSettings {
     QuorumSettings {
         cluster_id: "cluster".to_owned(),
         node_id: BrokerId(1),
@@ -32,6 +32,13 @@ fn entries(epoch: i32, offsets: std::ops::Range<i64>) -> Vec<Entry> {
         payload: EntryPayload::Normal(Value { timestamp: 77, bytes: vec![offset as u8; 20], is_kraft_version: false }),
     };
     offsets.map(one).collect()
+}
+
+pub(super) async fn append_synced(store: &mut LogStore, entries: Vec<Entry>) -> io::Result<()> {
+    use openraft::type_config::TypeConfigExt as _;
+    let (done, synced) = crate::runtime::quorum::types::Types::oneshot();
+    store.append(entries, IOFlushed::signal(done)).await?;
+    synced.await.unwrap()
 }
 
 async fn read(store: &mut LogStore) -> Vec<Entry> {
@@ -68,7 +75,7 @@ async fn a_range_may_begin_and_end_inside_batches() {
     let (mut store, closer) = open(dir.path());
     let written = entries(1, 0..2 * TAIL as i64 + 300);
     for command in written.chunks(100) {
-        store.append(command.to_vec(), IOFlushed::noop()).await.unwrap();
+        append_synced(&mut store, command.to_vec()).await.unwrap();
     }
     let mut reader = store.get_log_reader().await;
     for from in (0..1_000).rev().step_by(64) {
@@ -86,8 +93,8 @@ async fn entries_are_streamed_whole_and_in_order_from_disk_and_from_memory() {
     let (mut store, closer) = open(dir.path());
     let written = entries(1, 0..3 * TAIL as i64);
     for command in written.chunks(2 * TAIL) {
-        store.append(command.to_vec(), IOFlushed::noop()).await.unwrap();
-        assert_eq!(store.shared.inner.lock().tail.len(), TAIL);
+        append_synced(&mut store, command.to_vec()).await.unwrap();
+        assert_eq!(store.shared.tail.lock().entries.len(), TAIL);
     }
     for (from, to) in [(0, 3 * TAIL), (5, 2 * TAIL + 9), (TAIL, TAIL + 1), (3 * TAIL - 2, 3 * TAIL)] {
         let mut reader = store.get_log_reader().await;
@@ -131,4 +138,75 @@ async fn a_vote_is_saved_after_the_entries_before_it() {
     let (mut store, closer) = open(dir.path());
     assert_eq!(store.get_log_reader().await.read_vote().await.unwrap(), Some(Vote::new(2, 1)));
     closer.close().await;
+}
+
+#[tokio::test]
+async fn a_crash_at_any_step_of_a_truncation_keeps_the_entries_before_it() {
+    for steps in 1..=3 {
+        let dir = tempfile::tempdir().unwrap();
+        let (mut store, closer) = open(dir.path());
+        append_synced(&mut store, entries(1, 0..3)).await.unwrap();
+        append_synced(&mut store, entries(1, 3..10)).await.unwrap();
+        {
+            let log = &mut store.shared.inner.lock().log;
+            let boundary = truncation::prepare(log, Offset(7)).unwrap();
+            if steps >= 2 {
+                log.truncate_to(boundary, TimestampMs::now()).unwrap();
+            }
+            if steps >= 3 {
+                let batch =
+                    to_batches(&entries(1, 3..7), 1, &Membership::default(), TimestampMs::NONE).unwrap().concat();
+                let header = logbus_wire::batch::BatchHeader::parse(&batch).unwrap();
+                log.append_as_follower(&[logbus_log::BatchToAppend { header, bytes: &batch }], TimestampMs::now())
+                    .unwrap();
+            }
+        }
+        closer.close().await;
+        let (mut store, closer) = open(dir.path());
+        assert_eq!(read(&mut store).await, entries(1, 0..if steps == 1 { 10 } else { 7 }), "after {steps} steps");
+        assert!(!store.shared.dir.join("logbus-truncation-redo").exists());
+        closer.close().await;
+    }
+}
+
+#[tokio::test]
+async fn a_truncation_is_durable_when_it_returns() {
+    let dir = tempfile::tempdir().unwrap();
+    let (mut store, closer) = open(dir.path());
+    append_synced(&mut store, entries(1, 0..10)).await.unwrap();
+    // The batch begins before the log start offset.
+    store.purge(log_id(LeaderEpoch(1), Offset(3))).await.unwrap();
+    store.truncate_after(Some(log_id(LeaderEpoch(1), Offset(6)))).await.unwrap();
+    assert_eq!(store.shared.inner.lock().log.recovery_point(), Offset(7));
+    assert_eq!(store.shared.inner.lock().read_log(Offset(4), Offset(7), usize::MAX).unwrap(), entries(1, 4..7));
+    assert!(store.snapshot_splits_batch().unwrap());
+    closer.close().await;
+}
+
+#[test]
+fn appends_reads_and_observer_fetches_do_not_wait_for_a_blocked_disk() {
+    let dir = tempfile::tempdir().unwrap();
+    let runtime = tokio::runtime::Builder::new_current_thread().build().unwrap();
+    let (mut store, closer) = open(dir.path());
+    let shared = store.shared();
+    let blocked = shared.inner.lock();
+    runtime.block_on(async {
+        store.append(entries(1, 0..10), IOFlushed::noop()).await.unwrap();
+        store.purge(log_id(LeaderEpoch(1), Offset(1))).await.unwrap();
+        assert_eq!(read(&mut store).await, entries(1, 2..10));
+    });
+    let fetch = |last_epoch| {
+        let last_epoch = LeaderEpoch(last_epoch);
+        let fetch =
+            FollowerFetch { id: BrokerId(4), directory_id: Uuid(4), from: Offset(5), last_epoch, most: 1 << 20 };
+        match shared.read_committed(&fetch, Offset(8)).unwrap() {
+            Stretch::Batches { bytes, high_watermark, .. } => (bytes.to_vec(), high_watermark),
+            other => panic!("{other:?}"),
+        }
+    };
+    let expected = to_batches(&entries(1, 5..8), 1, &Membership::default(), TimestampMs::NONE).unwrap().concat();
+    assert_eq!(fetch(1), (expected, Offset(8)));
+    assert_eq!(fetch(0), (Vec::new(), Offset::ZERO), "a follower that may have diverged gets nothing");
+    drop(blocked);
+    runtime.block_on(closer.close());
 }

@@ -1,0 +1,199 @@
+//! The thread that does every write and sync of the metadata log, so that openraft's core task, which also sends and
+//! answers heartbeats, never waits for the disk while it replicates.
+
+use std::io;
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use std::sync::mpsc::Receiver;
+use std::time::Duration;
+
+use openraft::storage::IOFlushed;
+use tokio::sync::oneshot;
+
+use super::{Shared, io_error};
+use crate::runtime::quorum::truncation;
+use crate::runtime::quorum::types::{LogId, Types, Vote, offset_of};
+use crate::runtime::quorum::vote_file::VoteFile;
+use logbus_log::files::spend_reserve;
+use logbus_log::storage::checkpoints_in;
+use logbus_log::{AppendError, BatchToAppend, LogError};
+use logbus_model::{Offset, TimestampMs};
+use logbus_wire::batch::BatchHeader;
+
+/// The delay between two attempts to write to a full disk.
+const FULL_DISK_BACKOFF: Duration = Duration::from_millis(500);
+/// Attempts to save a vote on a full disk before the node stops.
+const MAX_VOTE_ATTEMPTS: u32 = 120;
+
+/// Work for the writer thread, in the order in which it must reach the disk.
+pub(super) enum Job {
+    Append(Vec<Vec<u8>>, IOFlushed<Types>),
+    Truncate(Offset, oneshot::Sender<io::Result<()>>),
+    Purge(LogId),
+    Vote(Vote, oneshot::Sender<io::Result<()>>),
+    Close(oneshot::Sender<()>),
+}
+
+pub(super) struct Writer {
+    shared: Arc<Shared>,
+    vote: VoteFile,
+    /// Appends that wait for the next sync.
+    unsynced: Vec<IOFlushed<Types>>,
+    /// The first error. Every later job fails with it, because the files no longer match the tail.
+    failure: Option<String>,
+}
+
+impl Writer {
+    pub(super) fn new(shared: Arc<Shared>, vote: VoteFile) -> Writer {
+        Writer { shared, vote, unsynced: Vec::new(), failure: None }
+    }
+
+    /// Runs until the log is closed. Appends that are queued together share one sync.
+    pub(super) fn run(mut self, queue: &Receiver<Job>) {
+        while let Ok(first) = queue.recv() {
+            let jobs: Vec<Job> = std::iter::once(first).chain(queue.try_iter()).collect();
+            for job in jobs {
+                if !matches!(job, Job::Append(..)) {
+                    self.sync();
+                }
+                match job {
+                    Job::Append(batches, callback) => match self.attempt(|writer| writer.append(&batches)) {
+                        Ok(()) => self.unsynced.push(callback),
+                        Err(error) => callback.io_completed(Err(error)),
+                    },
+                    Job::Truncate(from, done) => drop(done.send(self.attempt(|writer| writer.truncate(from)))),
+                    Job::Vote(vote, done) => drop(done.send(self.attempt(|writer| writer.save_vote(&vote)))),
+                    Job::Purge(id) => {
+                        if let Err(error) = self.attempt(|writer| writer.purge(id)) {
+                            tracing::error!("cannot delete the metadata log before the latest snapshot: {error}");
+                        }
+                    }
+                    Job::Close(done) => {
+                        let _ = self.shared.inner.lock().log.checkpoint(TimestampMs::now());
+                        let _ = done.send(());
+                        return;
+                    }
+                }
+            }
+            self.sync();
+        }
+    }
+
+    fn attempt(&mut self, job: impl FnOnce(&mut Writer) -> Result<(), LogError>) -> io::Result<()> {
+        if self.failure.is_none() {
+            self.failure = job(self).err().map(|fault| fault.to_string());
+        }
+        self.failure.as_ref().map_or(Ok(()), |failure| Err(io_error(failure)))
+    }
+
+    /// Retries a write while the disk is full. The reserve file is released first.
+    fn until_it_fits<T>(
+        &mut self,
+        max_attempts: u32,
+        mut write: impl FnMut(&mut Writer) -> Result<T, LogError>,
+    ) -> Result<T, LogError> {
+        let mut attempts = 0;
+        loop {
+            match write(self) {
+                Err(fault) if fault.is_full() && attempts < max_attempts => {
+                    if self.shared.dir.parent().is_some_and(spend_reserve) {
+                        continue;
+                    }
+                    if self.shared.closing.load(Ordering::Acquire) {
+                        return Err(fault);
+                    }
+                    if attempts == 0 {
+                        tracing::warn!("the metadata log waits for room: {fault}");
+                    }
+                    attempts += 1;
+                    self.sync();
+                    std::thread::sleep(FULL_DISK_BACKOFF);
+                }
+                result => return result,
+            }
+        }
+    }
+
+    fn append(&mut self, batches: &[Vec<u8>]) -> Result<(), LogError> {
+        if batches.is_empty() {
+            return Ok(());
+        }
+        let shared = Arc::clone(&self.shared);
+        let corrupt = |reason: String| LogError::Corrupt { path: shared.dir.clone(), reason };
+        let mut parsed = Vec::with_capacity(batches.len());
+        for bytes in batches {
+            let header = BatchHeader::parse(bytes).map_err(|e| corrupt(e.to_string()))?;
+            parsed.push(BatchToAppend { header, bytes });
+        }
+        self.until_it_fits(u32::MAX, |_| {
+            let mut inner = shared.inner.lock();
+            // A failed append that rolled a segment may have written its first batches.
+            let rest = &parsed[parsed.partition_point(|batch| batch.header.next_offset() <= inner.end())..];
+            match inner.log.append_as_follower(rest, TimestampMs::now()) {
+                Ok(_) => Ok(()),
+                Err(AppendError::Log(fault)) => Err(fault),
+                Err(other) => Err(corrupt(other.to_string())),
+            }
+        })?;
+        let end = {
+            let mut inner = shared.inner.lock();
+            let room = inner.room;
+            inner.log.keep_room(room)?;
+            inner.batch = Vec::new();
+            inner.end()
+        };
+        shared.tail.lock().on_written(end);
+        Ok(())
+    }
+
+    fn sync(&mut self) {
+        let waiting = std::mem::take(&mut self.unsynced);
+        if waiting.is_empty() {
+            return;
+        }
+        let result = self.attempt(|writer| {
+            let Some(ticket) = writer.shared.inner.lock().log.flush_ticket()? else { return Ok(()) };
+            // Without the lock, so that reads continue.
+            let synced = ticket.sync();
+            writer.shared.inner.lock().log.flushed(&ticket, synced, TimestampMs::now())
+        });
+        for callback in waiting {
+            callback.io_completed(result.as_ref().map_err(io_error).copied());
+        }
+    }
+
+    fn truncate(&mut self, from: Offset) -> Result<(), LogError> {
+        let boundary =
+            self.until_it_fits(u32::MAX, |writer| truncation::prepare(&writer.shared.inner.lock().log, from))?;
+        let mut inner = self.shared.inner.lock();
+        inner.batch = Vec::new();
+        truncation::complete(&mut inner.log, boundary)
+    }
+
+    fn save_vote(&mut self, vote: &Vote) -> Result<(), LogError> {
+        self.until_it_fits(MAX_VOTE_ATTEMPTS, |writer| writer.vote.save(vote))?;
+        self.shared.tail.lock().vote = Some(*vote);
+        Ok(())
+    }
+
+    /// Deletes the segments and snapshots that the snapshot ending with `id` replaces.
+    fn purge(&mut self, id: LogId) -> Result<(), LogError> {
+        let (start, now) = (offset_of(&id).next(), TimestampMs::now());
+        let mut inner = self.shared.inner.lock();
+        if start > inner.end() {
+            inner.log.truncate_fully_and_start_at(start, now)?;
+        } else {
+            inner.log.delete_records(start)?;
+            inner.log.delete_old_segments(start, now)?;
+            inner.log.purge_retired(now)?;
+        }
+        inner.purged = Some(id);
+        drop(inner);
+        for (name, path) in checkpoints_in(&self.shared.dir)? {
+            if name.end < start {
+                std::fs::remove_file(&path).map_err(|source| LogError::Io { action: "delete", path, source })?;
+            }
+        }
+        Ok(())
+    }
+}
