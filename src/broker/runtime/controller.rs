@@ -14,7 +14,7 @@ mod wire;
 
 use std::path::PathBuf;
 use std::sync::Arc;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use tokio::sync::{mpsc, oneshot};
 use tokio::task::JoinHandle;
@@ -32,7 +32,7 @@ use logbus_state::controller::{
 use logbus_wire::messages::broker_heartbeat::BrokerHeartbeatRequest;
 use logbus_wire::messages::broker_registration::BrokerRegistrationRequest;
 use logbus_wire::records::metadata::{
-    BeginTransactionRecord, EndTransactionRecord, MetadataRecord, RegisterControllerRecord,
+    BeginTransactionRecord, EndTransactionRecord, MetadataRecord, NoOpRecord, RegisterControllerRecord,
 };
 
 /// What the controller must know beside the log.
@@ -80,6 +80,8 @@ pub struct Controller {
     quorum: Arc<dyn Quorum>,
     times: Arc<ControllerTimes>,
     node_id: BrokerId,
+    /// How long the response to a broker heartbeat waits for uncommitted records.
+    heartbeat_wait: Duration,
 }
 
 impl std::fmt::Debug for Controller {
@@ -98,6 +100,8 @@ impl Controller {
     ) -> (Controller, JoinHandle<()>) {
         let (jobs, queue) = mpsc::channel(1024);
         let node_id = BrokerId(settings.registration.controller_id);
+        // 500 ms with the default session timeout.
+        let heartbeat_wait = Duration::from_millis(settings.session_timeout_ms.unsigned_abs() / 18);
         let times: Arc<ControllerTimes> = Arc::default();
         let desk = Desk {
             times: Arc::clone(&times),
@@ -110,9 +114,10 @@ impl Controller {
             predecessor: None,
             staged: Vec::new(),
             proposals: Arc::default(),
+            last_proposal: None,
         };
         let task = tokio::spawn(run(desk, queue));
-        (Controller { jobs, metadata, quorum, times, node_id }, task)
+        (Controller { jobs, metadata, quorum, times, node_id, heartbeat_wait }, task)
     }
 
     /// The node that this controller runs on.
@@ -191,12 +196,23 @@ impl Controller {
     /// # Errors
     /// `NOT_CONTROLLER`, `STALE_BROKER_EPOCH`, `BROKER_ID_NOT_REGISTERED`.
     pub async fn heartbeat(&self, request: BrokerHeartbeatRequest) -> Result<HeartbeatAnswer, Refusal> {
+        let (id, epoch, seen) = (BrokerId(request.broker_id), request.broker_epoch, request.current_metadata_offset);
         let decided = self.decide(move |active, now| {
             let end = active.tip.offset().next();
             let ctx = Context { image: &active.tip, rules: &*active.rules, defaults: active.settings.defaults };
             broker_heartbeat(&ctx, &mut active.sessions, &request, end, now)
         });
-        decided.await.map(|a| a.answer)
+        let mut decided = std::pin::pin!(decided);
+        if let Ok(result) = tokio::time::timeout(self.heartbeat_wait, &mut decided).await {
+            return result.map(|a| a.answer);
+        }
+        // A broker sends no heartbeat while it waits for this response, so its session would expire behind a slow commit.
+        // It gets its committed state now, and any change with a later heartbeat.
+        let fenced = self.metadata.peek().broker(id).filter(|broker| broker.epoch == epoch).map(|broker| broker.fenced);
+        match fenced {
+            Some(fenced) => Ok(HeartbeatAnswer { caught_up: seen >= epoch, fenced, should_shut_down: false }),
+            None => decided.await.map(|a| a.answer),
+        }
     }
 
     /// Forgets a broker.
@@ -230,11 +246,15 @@ fn not_controller(leader: Option<BrokerId>) -> Refusal {
 }
 
 /// A command's records as the log holds them: more than one stand between transaction markers.
-fn wrapped(records: Vec<MetadataRecord>) -> impl Iterator<Item = MetadataRecord> {
+///
+/// With `padded`, a NoOpRecord goes first. A snapshot may end before any command, and Apache Kafka's controller cannot
+/// start from a snapshot that a BeginTransactionRecord follows directly.
+fn wrapped(records: Vec<MetadataRecord>, padded: bool) -> impl Iterator<Item = MetadataRecord> {
     let many = records.len() > 1;
     let begin = many.then(|| MetadataRecord::BeginTransactionRecord(BeginTransactionRecord::default()));
     let end = many.then(|| MetadataRecord::EndTransactionRecord(EndTransactionRecord::default()));
-    begin.into_iter().chain(records).chain(end)
+    let padding = padded.then(|| MetadataRecord::NoOpRecord(NoOpRecord::default()));
+    padding.into_iter().chain(begin).chain(records).chain(end)
 }
 
 #[cfg(test)]

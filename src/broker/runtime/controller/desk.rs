@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::time::Instant;
 
-use tokio::sync::{Notify, mpsc, oneshot};
+use tokio::sync::{Notify, mpsc, oneshot, watch};
 
 use super::{Answered, ControllerSettings, ControllerTimes, Job, activation, not_controller, topics, upkeep, wrapped};
 use crate::runtime::metadata::MetadataCache;
@@ -37,7 +37,7 @@ impl Active {
     }
 
     /// Moves the tip over a command's records, as the log will hold them.
-    fn advance(&mut self, records: &[MetadataRecord]) -> Result<(), ApplyError> {
+    fn advance(&mut self, records: &[MetadataRecord], padded: bool) -> Result<(), ApplyError> {
         let mut next = self.tip.clone();
         for record in records {
             next.apply(record, &mut MetadataChanges::default())?;
@@ -45,17 +45,20 @@ impl Active {
         if records.iter().any(|record| matches!(record, MetadataRecord::ClientQuotaRecord(_))) {
             self.mutations.changed();
         }
-        let offset = self.tip.offset() + offsets_taken(records.len());
+        let offset = self.tip.offset() + i64::from(padded) + offsets_taken(records.len());
         self.tip = next.at(LogPosition { offset, epoch: self.epoch });
         Ok(())
     }
 }
 
+type Outcome = Option<Result<Offset, Refusal>>;
 type Finish = Box<dyn FnOnce(Result<Offset, Refusal>) + Send>;
 
 /// A command whose records are to be proposed, and what to do when they are committed.
 pub(super) struct Staged {
     records: Vec<MetadataRecord>,
+    /// Whether a NoOpRecord precedes them.
+    padded: bool,
     end: Offset,
     finish: Finish,
 }
@@ -73,6 +76,8 @@ pub(super) struct Desk {
     pub(super) predecessor: Option<BrokerId>,
     pub(super) staged: Vec<Staged>,
     pub(super) proposals: Arc<Proposals>,
+    /// The outcome of the latest proposal, once it is known.
+    pub(super) last_proposal: Option<watch::Receiver<Outcome>>,
 }
 
 /// What was proposed and is not settled yet.
@@ -113,7 +118,9 @@ impl Desk {
             }
         };
         let Decision { records, answer } = decision;
-        if let Err(fault) = active.advance(&records) {
+        // No snapshot precedes the records that bootstrap the cluster.
+        let padded = records.len() > 1 && active.tip.features().metadata_version() > 0;
+        if let Err(fault) = active.advance(&records, padded) {
             tracing::error!("the controller decided what its own state contradicts: {fault}");
             let _ = reply.send(Err(ErrorCode::UnknownServerError.into()));
             return;
@@ -122,7 +129,7 @@ impl Desk {
             let _ = reply.send(result.map(|offset| Answered { answer, offset }));
         });
         // An answer without records may rest on records that are not committed yet: it waits for them all the same.
-        self.staged.push(Staged { records, end: active.tip.offset(), finish });
+        self.staged.push(Staged { records, padded, end: active.tip.offset(), finish });
     }
 
     /// Proposes what is staged; commands that wait together are written together.
@@ -133,23 +140,12 @@ impl Desk {
                 continue;
             };
             if staged.records.is_empty() {
-                let (metadata, mut leadership) = (Arc::clone(&self.metadata), self.quorum.leadership());
-                let epoch = active.epoch;
-                if metadata.peek().offset() >= staged.end {
-                    (staged.finish)(Ok(staged.end));
-                    continue;
-                }
-                tokio::spawn(async move {
-                    let lost = async { leadership.wait_for(|now| now.epoch != epoch).await.map(drop) };
-                    tokio::select! {
-                        () = metadata.wait_published(staged.end) => (staged.finish)(Ok(staged.end)),
-                        _ = lost => (staged.finish)(Err(not_controller(None))),
-                    }
-                });
+                self.finish_after_last_proposal(active.epoch, staged.finish);
                 continue;
             }
             let level = active.tip.features().metadata_version();
-            let values = wrapped(staged.records).map(|r| r.to_value(record_version(&r, level))).collect();
+            let values =
+                wrapped(staged.records, staged.padded).map(|r| r.to_value(record_version(&r, level))).collect();
             match self.quorum.propose(active.epoch, values).await {
                 Ok(committed) => {
                     self.proposals.open.fetch_add(1, Ordering::AcqRel);
@@ -160,7 +156,13 @@ impl Desk {
                         times.commit.add(proposed.elapsed());
                         Ok(offset)
                     });
-                    drop(tokio::spawn(settle(committed, staged.end, staged.finish, proposals)));
+                    let (outcome, last_proposal) = watch::channel(None);
+                    self.last_proposal = Some(last_proposal);
+                    let finish: Finish = Box::new(move |result| {
+                        outcome.send_replace(Some(result.clone()));
+                        (staged.finish)(result);
+                    });
+                    drop(tokio::spawn(settle(committed, staged.end, finish, proposals)));
                 }
                 Err(error) => {
                     (staged.finish)(Err(refusal_of(&error)));
@@ -168,6 +170,27 @@ impl Desk {
                 }
             }
         }
+    }
+
+    /// Responds to a command without records once everything proposed before it is committed. The tip's offset cannot
+    /// tell when that is, because the quorum writes voter changes between the controller's records.
+    fn finish_after_last_proposal(&self, epoch: LeaderEpoch, finish: Finish) {
+        let published = self.metadata.peek().offset();
+        let Some(mut last) = self.last_proposal.clone() else { return finish(Ok(published)) };
+        let outcome = last.borrow().clone();
+        if let Some(result) = outcome {
+            return finish(result.map(|offset| offset.max(published)));
+        }
+        let mut leadership = self.quorum.leadership();
+        tokio::spawn(async move {
+            let outcome = async { last.wait_for(Option::is_some).await.ok().and_then(|outcome| outcome.clone()) };
+            let deposed = async { leadership.wait_for(|now| now.epoch != epoch).await.map(drop) };
+            let result = tokio::select! {
+                outcome = outcome => outcome,
+                _ = deposed => None,
+            };
+            finish(result.unwrap_or_else(|| Err(not_controller(None))));
+        });
     }
 
     /// Lets the tip and the published image be one, once everything proposed is in it: else each would keep its own
@@ -210,6 +233,7 @@ impl Desk {
             return;
         }
         self.proposals.lost.store(false, Ordering::Release);
+        self.last_proposal = None;
         let mut tip = (*self.metadata.image()).clone();
         let open = self.quorum.open_transaction();
         if let Some(end) = open {
@@ -282,9 +306,10 @@ async fn settle(committed: Committed, expected: Offset, finish: Finish, proposal
     let result = committed.await;
     proposals.settle(result.is_ok());
     if let Ok(offset) = result
-        && offset != expected
+        && offset < expected
     {
-        // Epochs of brokers were taken from the expected offset; they stay unique and ascending all the same.
+        // Broker epochs are taken from the expected offset. A later offset is normal after a voter change and keeps them
+        // unique and ascending; an earlier one would not.
         tracing::warn!(%offset, %expected, "records of the controller did not land where it expected them");
     }
     finish(result.map_err(|error| refusal_of(&error)));

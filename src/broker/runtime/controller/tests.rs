@@ -294,3 +294,18 @@ async fn a_broker_that_its_controllers_node_is_no_more_is_fenced() {
     assert!(is_fenced());
     controller.quorum().shutdown().await;
 }
+
+#[tokio::test]
+async fn a_no_op_record_precedes_every_transaction_after_the_bootstrap() {
+    let dir = tempfile::tempdir().unwrap();
+    let node = Node::start(dir.path(), -1).await;
+    let before = node.metadata.image().offset();
+    node.create("orders", 2).await;
+    // NoOp, Begin, the topic, two partitions, End.
+    assert_eq!(node.metadata.image().offset(), before + 6);
+    node.controller.quorum().shutdown().await;
+
+    let topic = || MetadataRecord::TopicRecord(TopicRecord::default());
+    let written: Vec<MetadataRecord> = wrapped(vec![topic(), topic()], true).collect();
+    assert!(matches!(written[..2], [MetadataRecord::NoOpRecord(_), MetadataRecord::BeginTransactionRecord(_)]));
+}
