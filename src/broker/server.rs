@@ -2,6 +2,7 @@
 
 mod authorizer;
 mod certificates;
+mod control_plane;
 mod registration;
 mod settings;
 mod sockets;
@@ -21,6 +22,7 @@ use tracing::{info, warn};
 
 use self::authorizer::refuse_unserved;
 use self::certificates::Certificates;
+use self::control_plane::ControlPlane;
 pub use self::registration::host_name;
 use self::registration::{advertised, broker_registration};
 use self::settings::{
@@ -108,6 +110,7 @@ pub struct Server {
     stop: watch::Sender<bool>,
     listeners: Vec<JoinHandle<()>>,
     threads: Vec<ThreadHandle<()>>,
+    _control_plane: ControlPlane,
 }
 
 impl std::fmt::Debug for Server {
@@ -139,6 +142,8 @@ impl Server {
         let audit = Audit::begin(&config).map_err(StartError::Unsupported)?;
         let (controller_sockets, sockets) = bind(&config).await?;
         let (controller_addresses, mut addresses) = (addresses_of(&controller_sockets)?, addresses_of(&sockets)?);
+        let control_plane = ControlPlane::start()?;
+        let controller_sockets = control_plane.adopt(controller_sockets)?;
         let is_broker = config.has_role(Role::Broker);
 
         let metadata = MetadataCache::new(meta.cluster_id.clone(), MetadataImage::default());
@@ -148,16 +153,17 @@ impl Server {
         let servers = config.controller_quorum_bootstrap_servers().to_vec();
         let mut registration = None;
         let (quorum, local): (Arc<dyn Quorum>, _) = if config.has_role(Role::Controller) {
-            let (part, image) = quorum::take_part(&settings, servers, publish).await?;
+            let (part, image) = control_plane.enter_async(quorum::take_part(&settings, servers, publish)).await?;
             metadata.seed(image);
             let quorum: Arc<dyn Quorum> = part;
             let rules = TableRules::new((*config).clone());
             let settings = controller_settings(&config, &meta.cluster_id, metadata_dir, &controller_addresses);
             registration = Some(settings.registration.clone());
-            let (controller, _) = Controller::start(settings, rules, Arc::clone(&quorum), Arc::clone(&metadata));
+            let (controller, _) =
+                control_plane.enter(|| Controller::start(settings, rules, Arc::clone(&quorum), Arc::clone(&metadata)));
             (quorum, Some(controller))
         } else {
-            let (observer, image) = quorum::observe(&settings, servers, publish)?;
+            let (observer, image) = control_plane.enter(|| quorum::observe(&settings, servers, publish))?;
             metadata.seed(image);
             let quorum: Arc<dyn Quorum> = observer;
             (quorum, None)
@@ -248,7 +254,7 @@ impl Server {
             registration.iter().flat_map(|own| &own.end_points).map(|e| address(&e.host, e.port)).collect()
         };
         // Other voters and brokers need this node's controller before it can be ready itself.
-        let mut listeners = listen(controller_sockets);
+        let mut listeners = control_plane.enter(|| listen(controller_sockets));
         if let Some(own) = registration {
             tokio::spawn(controller.clone().keep_vote(own_vote(&config, &settings, &own)));
             if let Some(voter) = named_by_files(&settings) {
@@ -262,7 +268,8 @@ impl Server {
             let heartbeat_interval =
                 Duration::from_millis(u64::try_from(config.broker_heartbeat_interval_ms()).unwrap_or(2000));
             let settings = LifecycleSettings { heartbeat_interval, registration };
-            let (lifecycle, _) = Lifecycle::start(settings, controller, metadata, Some(Arc::clone(&broker.replicas)));
+            let (lifecycle, _) = control_plane
+                .enter(|| Lifecycle::start(settings, controller, metadata, Some(Arc::clone(&broker.replicas))));
             let mut state = lifecycle.state();
             let _ = state.wait_for(|state| *state == BrokerState::Running).await;
             broker.replicas.started();
@@ -282,7 +289,18 @@ impl Server {
         let mut threads = vec![start_chores(&broker)?];
         threads.push(start_cleaner(&broker)?);
         threads.extend(start_movers(&broker)?);
-        Ok(Server { broker, addresses, controller_addresses, advertised, lifecycle, quorum, stop, listeners, threads })
+        Ok(Server {
+            broker,
+            addresses,
+            controller_addresses,
+            advertised,
+            lifecycle,
+            quorum,
+            stop,
+            listeners,
+            threads,
+            _control_plane: control_plane,
+        })
     }
 
     /// The broker behind the sockets.

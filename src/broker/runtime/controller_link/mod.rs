@@ -27,6 +27,7 @@ use super::quorum::{Leadership, Quorum};
 use logbus_client::{ClientConfig, ClientError, Connection, Work};
 use logbus_model::{BrokerId, ErrorCode, Offset};
 use logbus_state::controller::{Absence, Refusal};
+use logbus_wire::messages::broker_heartbeat::BrokerHeartbeatRequest;
 use logbus_wire::schema::Request;
 
 pub use enrol::record_of;
@@ -64,6 +65,8 @@ struct Inner {
     quorum: Arc<dyn Quorum>,
     client: ClientConfig,
     connection: tokio::sync::Mutex<Option<Connection>>,
+    /// Responses keep the order of requests, so heartbeats must not share a connection with requests that await a commit.
+    heartbeat_connection: tokio::sync::Mutex<Option<Connection>>,
     absence: Mutex<Absence>,
 }
 
@@ -105,7 +108,8 @@ impl ControllerLink {
             ..ClientConfig::new(Vec::new())
         };
         let (connection, absence) = (tokio::sync::Mutex::new(None), Mutex::default());
-        ControllerLink { inner: Arc::new(Inner { local, quorum, client, connection, absence }) }
+        let heartbeat_connection = tokio::sync::Mutex::new(None);
+        ControllerLink { inner: Arc::new(Inner { local, quorum, client, connection, heartbeat_connection, absence }) }
     }
 
     /// This process' own controller.
@@ -134,9 +138,10 @@ impl ControllerLink {
         }
     }
 
-    fn connection<'a>(&'a self, address: &'a str) -> Work<'a, Result<Connection, ClientError>> {
+    fn connection<'a>(&'a self, address: &'a str, is_heartbeat: bool) -> Work<'a, Result<Connection, ClientError>> {
         Box::pin(async move {
-            let mut slot = self.inner.connection.lock().await;
+            let slot = if is_heartbeat { &self.inner.heartbeat_connection } else { &self.inner.connection };
+            let mut slot = slot.lock().await;
             if let Some(connection) = slot.as_ref().filter(|c| !c.is_closed() && c.address() == address) {
                 return Ok(connection.clone());
             }
@@ -238,7 +243,7 @@ impl ControllerLink {
 
     async fn send<R: Request>(&self, manner: Manner<'_>, address: &str, request: &R) -> Result<R::Response, Refusal> {
         let lost = |e: ClientError| lost(address, &e);
-        let connection = self.connection(address).await.map_err(lost)?;
+        let connection = self.connection(address, R::KEY == BrokerHeartbeatRequest::KEY).await.map_err(lost)?;
         match manner {
             Manner::Own => connection.send(request).await.map_err(lost),
             Manner::Forwarded(origin, most) => {
