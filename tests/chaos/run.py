@@ -55,7 +55,7 @@ def options():
     parser.add_argument("--mib", type=int, default=None, help="size of each of a node's two disks (default: by the minutes)")
     parser.add_argument("--only", action="append", help="one kind of fault; may be repeated (docs/chaos.md has all)")
     parser.add_argument("--synced", action="store_true", help="nothing is acknowledged before it is on disk")
-    parser.add_argument("--without-java", action="store_true", help="load from librdkafka alone")
+    parser.add_argument("--without-java", action="store_true", help="load from librdkafka alone, and no hand-back to Apache Kafka")
     parser.add_argument("--keep", metavar="DIR", help="leave logs and histories here; kept anyway when the run is red")
     given = parser.parse_args()
     given.seed = int(time.time()) if given.seed is None else given.seed
@@ -102,6 +102,7 @@ class Run:
             "log.flush.offset.checkpoint.interval.ms": 1000 * self.unsynced_seconds,
             "log.initial.task.delay.ms": 500 * self.unsynced_seconds,
             "replica.lag.time.max.ms": 10000 if given.minutes >= 5 else 4000,
+            "metadata.log.max.snapshot.interval.ms": 3000,
             **({"log.flush.interval.messages": 1} if given.synced else {}),
         }
         images = os.path.join(home, "images")
@@ -279,6 +280,16 @@ class Run:
         if verdict.returncode != 0:
             self.red(f"the checker says no (exit code {verdict.returncode})\n{verdict.stderr.strip()[:2000]}")
 
+    def hand_back(self, finals, java):
+        from hand_back import hand_back
+
+        self.say("starting Apache Kafka on copies of the directories")
+        problems = hand_back(self.cluster, finals, java)
+        for problem in problems:
+            self.red(problem)
+        if not problems:
+            self.say("Apache Kafka serves the same records and committed offsets")
+
     def figures(self, kinds):
         print("\n| fault | injected | hit |\n|---|---:|---:|")
         for kind in kinds:
@@ -348,7 +359,10 @@ def main():
     try:
         run.prepare(java)
         run.faults(kinds)
-        run.judge(run.finish())
+        finals = run.finish()
+        run.judge(finals)
+        if java:
+            run.hand_back(finals, java)
     except Red as why:
         run.red(str(why))
     finally:
