@@ -6,8 +6,12 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Stdio};
 
+use logbus::model::{ErrorCode, Uuid};
+use logbus::wire::messages::add_raft_voter::{AddRaftVoterRequest, Listener};
+
 use crate::support::apache_kafka::{class_path, java};
 use crate::support::harness::{Ran, free_port, logbus, ran, signal_term, wait_for_exit, wait_until};
+use crate::support::talk::Talk;
 
 const CLUSTER: &str = "MkU3OEVBNTcwNTJENDM2Qg";
 
@@ -210,4 +214,57 @@ fn apache_kafka_reads(snapshot: &Path) {
         outcome.code == 0 && outcome.out.contains("many")
     });
     assert!(is_found, "{said}");
+}
+
+#[test]
+fn a_voter_with_a_wrong_directory_id_or_endpoint_is_refused_and_the_quorum_keeps_working() {
+    let (broker, first, second) = (free_port(), free_port(), free_port());
+    let mut one = Node::format(1, Roles::Both { broker, controller: first }, first);
+    let mut two = Node::format(2, Roles::Controller { port: second, joins: false }, first);
+    one.start();
+    two.start();
+    assert!(wait_until(|| tool(broker, "topics create before").code == 0));
+    let directory_id = logbus::log::files::MetaProperties::read(&two.data()).unwrap().unwrap().directory_id.unwrap();
+    let talk = Talk::with(&format!("127.0.0.1:{broker}"));
+    let add = |voter_directory_id: Uuid, port: u16| {
+        let response = talk.ask(&AddRaftVoterRequest {
+            cluster_id: Some(CLUSTER.to_owned()),
+            timeout_ms: 10_000,
+            voter_id: 2,
+            voter_directory_id,
+            listeners: vec![Listener { name: "CONTROLLER".into(), host: "127.0.0.1".into(), port }],
+            ack_when_committed: true,
+        });
+        (ErrorCode::from_code(response.error_code), response.error_message.unwrap_or_default())
+    };
+    let is_refused = |directory_id: Uuid, port: u16, reason: &str| {
+        let (code, message) = add(directory_id, port);
+        assert_eq!(code, ErrorCode::RequestTimedOut, "{message}");
+        message.contains(reason)
+    };
+    // Until the second node has caught up, that is the reason.
+    assert!(wait_until(|| is_refused(Uuid(77_777), second, &directory_id.to_string())));
+    assert!(wait_until(|| is_refused(directory_id, first, "is another node")));
+    assert_eq!(add(Uuid::ZERO, second).0, ErrorCode::InvalidRequest);
+    done(broker, "topics create after");
+
+    assert!(wait_until(|| add(directory_id, second).0 == ErrorCode::None));
+    done(broker, "topics create with-two-voters");
+    assert!(wait_until(|| two.snapshot().is_some()), "Apache Kafka finds a new voter's kraft.version only there");
+}
+
+#[test]
+fn a_voter_update_at_the_first_start_draws_no_warning() {
+    let (broker, controller) = (free_port(), free_port());
+    let mut node = Node { home: tempfile::tempdir().unwrap(), id: 1, process: None };
+    node.configure(Roles::Both { broker, controller }, controller);
+    // The listener has another host name, so the voter updates its endpoint while the broker registers.
+    let voters = format!("1@localhost:{controller}:{}", Uuid(77_777));
+    let mut format = logbus(["kafka-storage", "format", "--cluster-id", CLUSTER, "--initial-controllers", &voters]);
+    format.args(["--add-scram", "SCRAM-SHA-512=[name=admin,password=secret]", "--config"]).arg(node.config());
+    assert_eq!(ran(format.output().unwrap()).code, 0);
+    node.start();
+    assert!(wait_until(|| self::voters(broker).contains("CONTROLLER://127.0.0.1")), "{}", node.log());
+    done(broker, "topics create t");
+    assert!(!node.log().contains("did not land"), "{}", node.log());
 }

@@ -7,5 +7,6 @@ mod failover;
 mod no_controller;
 #[path = "../../sim/mod.rs"]
 mod sim;
+mod slow_disk;
 mod throttle;
 mod worst_hour;

@@ -6,27 +6,31 @@
 //!
 //! Format 2 (since 55d4bbd; made by the broker of 44bb07e): the same, and `payments` with an aborted transaction between two that
 //! were committed; `prices`, compacted; a user with a password and a quota.
+//!
+//! Format 2 with a snapshot (b0e9de1): `orders` with three records, in a static quorum. Apache Kafka cannot start on it as it is
+//! stored: a metadata transaction follows the snapshot directly, and the snapshot claims `kraft.version` 1.
 
 use std::process::Command;
 
-use crate::support::harness::{Broker, Ran, feed, logbus, ran, repository};
+use crate::support::apache_kafka::ApacheKafka;
+use crate::support::harness::{Broker, Ran, feed, logbus, ran, repository, wait_until};
 
-fn opened(archive: &str) -> Broker {
+fn opened(archive: &str, settings: &[&str]) -> Broker {
     let directory = tempfile::tempdir().unwrap();
     let archive = repository().join("tests/fixtures/data-directories").join(archive);
     let unpacked = Command::new("tar").arg("-C").arg(directory.path()).arg("-xzf").arg(archive).status().unwrap();
     assert!(unpacked.success());
-    Broker::in_directory(directory, &[])
+    Broker::in_directory(directory, settings)
 }
 
-fn tool(broker: &Broker, words: &str) -> Ran {
-    let ran = ran(logbus(words.split_whitespace()).args(["-b", &broker.bootstrap()]).output().unwrap());
+fn tool(bootstrap: &str, words: &str) -> Ran {
+    let ran = ran(logbus(words.split_whitespace()).args(["-b", bootstrap]).output().unwrap());
     assert_eq!(ran.code, 0, "{words}\n{}{}", ran.out, ran.err);
     ran
 }
 
 /// What must be there, whichever version looks.
-fn has_all_of_format_1(broker: &Broker, later_topics: &str) {
+fn has_all_of_format_1(broker: &str, later_topics: &str) {
     assert_eq!(tool(broker, "topics list -o name").out, format!("emptied\norders\n{later_topics}"));
     let read = tool(broker, "consume orders --from-beginning --until end").out;
     let mut numbers: Vec<u32> = read.lines().map(|line| line.trim_start_matches("order ").parse().unwrap()).collect();
@@ -40,20 +44,21 @@ fn has_all_of_format_1(broker: &Broker, later_topics: &str) {
 
 #[test]
 fn a_directory_of_format_1_opens_whole_and_goes_on() {
-    let mut broker = opened("format-1.tar.gz");
-    has_all_of_format_1(&broker, "");
-    let end = |broker: &Broker| tool(broker, "offsets get emptied -o csv --columns offset --no-headers").out;
+    let mut broker = opened("format-1.tar.gz", &[]);
+    has_all_of_format_1(&broker.bootstrap(), "");
+    let end =
+        |broker: &Broker| tool(&broker.bootstrap(), "offsets get emptied -o csv --columns offset --no-headers").out;
     assert_eq!(end(&broker), "3\n", "offsets go on where the records ended that are gone");
     let mut produce = logbus(["produce", "emptied", "-b", &broker.bootstrap()]);
     let sent = feed(&mut produce, "d\n");
     assert_eq!(sent.code, 0, "{}", sent.err);
     broker.kill();
     broker.start_again();
-    has_all_of_format_1(&broker, "");
+    has_all_of_format_1(&broker.bootstrap(), "");
     assert_eq!(end(&broker), "4\n");
 }
 
-fn has_all_of_format_2(broker: &Broker) {
+fn has_all_of_format_2(broker: &str) {
     has_all_of_format_1(broker, "payments\nprices\n");
     for (words, expected) in [
         ("consume payments --from-beginning --until end", "first\naborted\nlast\n"),
@@ -69,9 +74,45 @@ fn has_all_of_format_2(broker: &Broker) {
 
 #[test]
 fn a_directory_of_format_2_opens_whole_also_after_a_kill() {
-    let mut broker = opened("format-2.tar.gz");
-    has_all_of_format_2(&broker);
+    let mut broker = opened("format-2.tar.gz", &[]);
+    has_all_of_format_2(&broker.bootstrap());
     broker.kill();
     broker.start_again();
-    has_all_of_format_2(&broker);
+    has_all_of_format_2(&broker.bootstrap());
+}
+
+/// Stops the broker and starts Apache Kafka on a copy of its directory.
+fn handed_back(mut broker: Broker, settings: &[&str]) -> Option<ApacheKafka> {
+    assert!(broker.terminate().success(), "{}", broker.log());
+    let copy = tempfile::tempdir().unwrap();
+    assert!(Command::new("cp").arg("-a").arg(broker.data()).arg(copy.path().join("data")).status().unwrap().success());
+    let kafka = ApacheKafka::start_in("Apache Kafka on a stored directory", copy, settings)?;
+    // It accepts connections before it leads its partitions.
+    let consume = ["consume", "orders", "--from-beginning", "--until", "end", "-b", &kafka.bootstrap()];
+    assert!(wait_until(|| logbus(consume).output().unwrap().status.success()), "{}", kafka.output());
+    Some(kafka)
+}
+
+#[test]
+fn apache_kafka_reads_a_directory_of_format_1_after_logbus_opened_it() {
+    let Some(kafka) = handed_back(opened("format-1.tar.gz", &[]), &[]) else { return };
+    has_all_of_format_1(&kafka.bootstrap(), "");
+}
+
+#[test]
+fn apache_kafka_reads_a_directory_of_format_2_after_logbus_opened_it() {
+    let Some(kafka) = handed_back(opened("format-2.tar.gz", &[]), &[]) else { return };
+    has_all_of_format_2(&kafka.bootstrap());
+}
+
+#[test]
+fn apache_kafka_starts_after_logbus_replaced_a_snapshot_of_an_earlier_release() {
+    // A lone voter never connects to its own endpoint.
+    let broker = opened("format-2-snapshot.tar.gz", &["controller.quorum.voters=1@127.0.0.1:9"]);
+    let Some(kafka) = handed_back(broker, &["controller.quorum.voters=1@127.0.0.1:{controller}"]) else { return };
+    assert_eq!(tool(&kafka.bootstrap(), "consume orders --from-beginning --until end").out, "a\nb\nc\n");
+    let features =
+        ran(logbus(["kafka-features", "--bootstrap-server", &kafka.bootstrap(), "describe"]).output().unwrap());
+    let kraft_version = features.out.lines().find(|line| line.contains("kraft.version"));
+    assert!(kraft_version.is_some_and(|line| line.contains("FinalizedVersionLevel: 0")), "{features:?}");
 }
