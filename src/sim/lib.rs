@@ -3,7 +3,7 @@
 //! - `history` is what clients did and saw, in one format for simulated and for real clients; `check` looks for the ten
 //!   anomalies in it.
 //! - `run` takes one seed from its first event to its verdict. `world` has the queue of events and the processes,
-//!   `nemesis` breaks things, `invariants` looks inside all the while.
+//!   `nemesis` breaks things, `operator` sends admin requests, `invariants` looks inside all the while.
 //! - `controller` and `broker` drive the pure machines of `broker::state` as the runtime does, with simulated logs
 //!   (`log`), network, disks and clocks below them. `client` has producers and consumers.
 //!
@@ -26,6 +26,7 @@ mod machine;
 mod message;
 mod nemesis;
 mod network;
+mod operator;
 mod queue;
 mod raft;
 mod rng;

@@ -7,6 +7,7 @@
 
 use super::message::{Addr, broker_at, broker_id};
 use super::network::Machine;
+use super::operator::Operator;
 use super::time::{MS, Micros, SECOND};
 use super::world::{Ending, World};
 use logbus_model::BrokerId;
@@ -117,6 +118,7 @@ pub(super) struct Nemesis {
     quiet: Vec<(Micros, usize)>,
     /// The broker that lost records and is not in sync yet.
     lost: Option<usize>,
+    pub operator: Operator,
     pub counts: FaultCounts,
     /// Batches that power cuts and wipes took.
     pub batches_lost: u64,
@@ -124,7 +126,7 @@ pub(super) struct Nemesis {
 
 impl Nemesis {
     /// Draws how much of what there will be.
-    pub(super) fn draw(world: &mut World) -> Nemesis {
+    pub(super) fn draw(world: &mut World, operator: Operator) -> Nemesis {
         let mut weights = Fault::ALL.map(|_| *world.rng.pick(&[0, 1, 3, 10]).unwrap_or(&1));
         weights[Fault::KillAll as usize] = weights[Fault::KillAll as usize].min(1);
         // A run without any fault that hurts would be for nothing.
@@ -136,6 +138,7 @@ impl Nemesis {
             undo: Vec::new(),
             quiet: Vec::new(),
             lost: None,
+            operator,
             counts: [0; Fault::ALL.len()],
             batches_lost: 0,
         }
@@ -152,6 +155,7 @@ impl Nemesis {
                 broker.sync();
             }
         }
+        self.operator.step(world, self.lost);
         let total = self.weights.iter().sum();
         // Some faults are not allowed at the moment: another is drawn then.
         for _ in 0..8 {
@@ -259,7 +263,7 @@ impl Nemesis {
                 }
                 let first = world.rng.index(wanted);
                 replicas.swap(0, first);
-                world.move_replicas(part, &replicas)
+                world.admin(|controller, ctx| controller.move_replicas(part, &replicas, ctx))
             }
             Fault::Expire => {
                 let part = world.rng.index(world.plan.topic.partitions);
@@ -341,7 +345,7 @@ impl Nemesis {
             return how == Ending::PowerCut;
         };
         let all_well = (0..world.brokers.len()).all(|place| is_registered(world, place));
-        if self.lost.is_some() || !all_well || !has_safe_copies(world, place) {
+        if self.lost.is_some() || !all_well || !has_safe_copies(world, place) || !self.operator.tolerates_loss(world) {
             return false;
         }
         let again = world.now + world.rng.between(50 * MS, 5 * SECOND);

@@ -5,9 +5,12 @@
 //! It exists in the simulator alone. The shipped quorum is openraft, which runs on an async runtime and cannot be driven by
 //! a simulated clock; it has its own simulation upstream. What is tested here is everything above the quorum.
 
+mod voters;
+
 use std::collections::VecDeque;
 use std::sync::Arc;
 
+pub use self::voters::{VoterSet, replica_key};
 use super::rng::Rng;
 use super::time::{ELECTION_TIMEOUT, Micros, RAFT_HEARTBEAT};
 use logbus_wire::records::metadata::MetadataRecord;
@@ -19,6 +22,8 @@ pub struct Entry {
     pub term: u32,
     /// The record; `None` for the blank.
     pub record: Option<Arc<MetadataRecord>>,
+    /// A new voter set, in an entry without a record.
+    pub voters: Option<VoterSet>,
 }
 
 /// What voters say to each other.
@@ -91,7 +96,10 @@ struct Writing {
 #[derive(Clone, Debug)]
 pub struct Raft {
     me: usize,
-    voters: usize,
+    /// The number of nodes. Those outside the voter set replicate the log as observers.
+    nodes: usize,
+    /// Every voter set with the length of the log from which it applies. The first one has all nodes.
+    voter_sets: Vec<(usize, VoterSet)>,
     term: u32,
     vote: Option<usize>,
     log: Vec<Entry>,
@@ -122,9 +130,10 @@ impl Raft {
     }
 
     fn with(me: usize, voters: usize, stored: Stored, now: Micros, rng: &mut Rng) -> Raft {
-        Raft {
+        let mut raft = Raft {
             me,
-            voters,
+            nodes: voters,
+            voter_sets: vec![(0, (0..voters).map(replica_key).collect())],
             term: stored.term,
             vote: stored.vote,
             log: stored.log.clone(),
@@ -139,14 +148,16 @@ impl Raft {
             durable: 0,
             writing: None,
             held: VecDeque::new(),
-        }
+        };
+        raft.read_voter_sets(0);
+        raft
     }
 
     /// Starts again after the process ended: with all it wrote, or after a power cut with what was synced.
     #[must_use]
     pub fn restarted(self, power_lost: bool, now: Micros, rng: &mut Rng) -> Raft {
         let stored = if power_lost { self.stored } else { Stored { term: self.term, vote: self.vote, log: self.log } };
-        Raft::with(self.me, self.voters, stored, now, rng)
+        Raft::with(self.me, self.nodes, stored, now, rng)
     }
 
     /// The term.
@@ -188,7 +199,7 @@ impl Raft {
             return false;
         }
         let (term, from) = (self.term, self.log.len());
-        self.log.extend(records.into_iter().map(|record| Entry { term, record: Some(record) }));
+        self.log.extend(records.into_iter().map(|record| Entry { term, record: Some(record), voters: None }));
         self.wrote_log(from);
         self.replicate(now);
         true
@@ -197,15 +208,16 @@ impl Raft {
     /// Takes the time: elections, signs of life.
     pub fn tick(&mut self, now: Micros, rng: &mut Rng) {
         match &self.role {
-            Role::Leader { heard, .. } => {
-                let lately = heard.iter().filter(|at| now < **at + ELECTION_TIMEOUT.1).count();
-                if lately + 1 < self.majority() {
+            Role::Leader { .. } => {
+                if !self.is_majority(|node| self.is_live(node, now)) || !self.may_lead() {
                     self.follow(None, now, rng);
                 } else if now >= self.heartbeat_at {
                     self.replicate(now);
                 }
             }
-            Role::Follower | Role::Candidate { .. } if now >= self.election_at => self.campaign(now, rng),
+            Role::Follower | Role::Candidate { .. } if now >= self.election_at && self.may_lead() => {
+                self.campaign(now, rng)
+            }
             Role::Follower | Role::Candidate { .. } => {}
         }
     }
@@ -240,7 +252,8 @@ impl Raft {
                     && term == self.term
                 {
                     *votes |= 1 << from;
-                    if votes.count_ones() as usize >= self.majority() {
+                    let votes = *votes;
+                    if self.is_majority(|node| votes & (1 << node) != 0) {
                         self.lead(now);
                     }
                 }
@@ -308,17 +321,13 @@ impl Raft {
         self.held.pop_front().map(|(_, to, message)| (to, message))
     }
 
-    const fn majority(&self) -> usize {
-        self.voters / 2 + 1
-    }
-
     fn last_term(&self) -> u32 {
         self.log.last().map_or(0, |entry| entry.term)
     }
 
     fn others(&self) -> impl Iterator<Item = usize> + use<> {
         let me = self.me;
-        (0..self.voters).filter(move |voter| *voter != me)
+        (0..self.nodes).filter(move |voter| *voter != me)
     }
 
     fn say(&mut self, to: usize, message: RaftMessage) {
@@ -328,6 +337,7 @@ impl Raft {
     fn wrote_log(&mut self, from: usize) {
         self.generation += 1;
         self.changed_from = self.changed_from.min(from);
+        self.read_voter_sets(from);
     }
 
     fn follow(&mut self, leader: Option<usize>, now: Micros, rng: &mut Rng) {
@@ -346,7 +356,7 @@ impl Raft {
         for voter in self.others() {
             self.say(voter, RaftMessage::RequestVote { term, end, last_term });
         }
-        if self.voters == 1 {
+        if self.is_majority(|node| node == self.me) {
             self.lead(now);
         }
     }
@@ -354,9 +364,9 @@ impl Raft {
     fn lead(&mut self, now: Micros) {
         let end = self.log.len();
         self.role =
-            Role::Leader { next: vec![end; self.voters], matched: vec![0; self.voters], heard: vec![now; self.voters] };
+            Role::Leader { next: vec![end; self.nodes], matched: vec![0; self.nodes], heard: vec![now; self.nodes] };
         self.leader = Some(self.me);
-        self.log.push(Entry { term: self.term, record: None });
+        self.log.push(Entry { term: self.term, record: None, voters: None });
         self.wrote_log(end);
         self.replicate(now);
     }
@@ -409,9 +419,9 @@ impl Raft {
         let Role::Leader { matched, .. } = &mut self.role else { return };
         matched[self.me] =
             if self.durable == self.generation { self.log.len() } else { self.stored.log.len().min(self.log.len()) };
-        let mut ends = matched.clone();
-        ends.sort_unstable();
-        let end = ends[self.voters - self.majority()];
+        let ends = matched.clone();
+        let replicated = ends.iter().copied().filter(|end| self.is_majority(|node| ends[node] >= *end));
+        let end = replicated.max().unwrap_or(0);
         if end > self.commit && self.log[end - 1].term == self.term {
             self.commit = end;
         }

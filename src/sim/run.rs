@@ -8,8 +8,9 @@ use serde::Serialize;
 use super::bug::Bug;
 use super::check::{Finding, check};
 use super::history::History;
-use super::invariants::{Broken, check_log, converges, what_lacks};
+use super::invariants::{Broken, check_log, converges, recovers, what_lacks};
 use super::nemesis::{Fault, Nemesis};
+use super::operator::{Operation, Operator};
 use super::rng::Rng;
 use super::time::{MS, Micros, SECOND};
 use super::world::{Plan, World};
@@ -90,10 +91,16 @@ impl SeedReport {
 
 /// Runs a seed. Gives what came of it, and what its clients did and saw.
 pub fn run_seed(options: Options) -> (SeedReport, History) {
+    let (steps, world, nemesis) = simulate(options);
+    report(options.seed, steps, world, &nemesis)
+}
+
+/// Runs a seed, and returns the number of steps and the final state.
+pub(super) fn simulate(options: Options) -> (u64, World, Nemesis) {
     let mut rng = Rng::new(options.seed);
     let plan = Plan::draw(&mut rng, options.bug, options.trace);
     let mut world = World::new(plan, rng);
-    let mut nemesis = Nemesis::draw(&mut world);
+    let mut nemesis = Nemesis::draw(&mut world, Operator::draw(options.seed));
     let mut steps = 0;
     let ran = start(&mut world) && {
         let mut holds = true;
@@ -107,8 +114,10 @@ pub fn run_seed(options: Options) -> (SeedReport, History) {
     };
     if ran && converges(&mut world) {
         look_through(&mut world);
+    } else if world.oracle.elections.unclean > 0 && !world.oracle.is_broken() {
+        recovers(&mut world);
     }
-    report(options.seed, steps, world, &nemesis)
+    (steps, world, nemesis)
 }
 
 /// Waits until the topic is there and whole.
@@ -153,8 +162,10 @@ fn look_through(world: &mut World) {
 
 fn report(seed: u64, steps: u64, mut world: World, nemesis: &Nemesis) -> (SeedReport, History) {
     let broken = world.oracle.take();
-    // A run that stopped at a broken rule has no final read, and its history proves nothing more.
-    let judged = if broken.is_empty() { check(&world.history) } else { Ok(super::check::Report::default()) };
+    // A run that stopped at a broken rule has no final read, and its history proves nothing more. An unclean election may
+    // lose acknowledged records.
+    let is_checked = broken.is_empty() && world.oracle.elections.unclean == 0;
+    let judged = if is_checked { check(&world.history) } else { Ok(super::check::Report::default()) };
     let (mut broken, findings, sends) = match judged {
         Ok(report) => (broken, report.findings, report.sends),
         Err(error) => {
@@ -166,6 +177,9 @@ fn report(seed: u64, steps: u64, mut world: World, nemesis: &Nemesis) -> (SeedRe
         broken.what = format!("at {:.3} s: {}", world.now as f64 / SECOND as f64, broken.what);
     }
     let faults = Fault::ALL.into_iter().map(|fault| (fault.name(), nemesis.counts[fault as usize]));
+    // A count of zero would be reported as a fault that never hit, but many seeds have no operations by design.
+    let operations = Operation::ALL.map(Operation::name).into_iter().zip(nemesis.operator.counts);
+    let faults = faults.chain(operations.filter(|(_, count)| *count > 0));
     let network = world.network.counts;
     let report = SeedReport {
         seed,

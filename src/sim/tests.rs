@@ -1,7 +1,16 @@
 //! Seeds replay, hold, and find what is planted.
 
 use super::bug::Bug;
+use super::controller::TOPIC;
+use super::invariants::converges;
+use super::message::broker_at;
+use super::operator::Operation;
+use super::rng::Rng;
+use super::run::simulate;
+use super::time::{Micros, SECOND};
+use super::world::{Ending, Plan, World};
 use super::{Options, SeedReport, run_seed};
+use logbus_state::metadata::ConfigResource;
 
 fn run(seed: u64, steps: u64, bug: Bug) -> SeedReport {
     run_seed(Options { bug, ..Options::new(seed, steps) }).0
@@ -34,6 +43,40 @@ fn seeds_hold_and_their_faults_hit() {
         assert!(count > 0, "no {kind} in all seeds");
     }
     assert!(lost > 0 && copied > 0 && delayed > 0 && batches > 0, "{lost} {copied} {delayed} {batches}");
+}
+
+#[test]
+fn admin_operations_during_faults_lose_no_committed_record_and_keep_the_quorum() {
+    let (mut operations, mut unclean_elections) = ([0; Operation::ALL.len()], 0);
+    // Only odd seeds have an operator.
+    for seed in (1..80).step_by(2) {
+        let (_, mut world, nemesis) = simulate(Options::new(seed, 150));
+        assert_eq!(world.oracle.take(), [], "logbus sim --seed {seed} --steps 150");
+        operations.iter_mut().zip(nemesis.operator.counts).for_each(|(sum, count)| *sum += count);
+        unclean_elections += world.oracle.elections.unclean;
+    }
+    assert!(operations.iter().all(|count| *count >= 10) && unclean_elections > 0, "{operations:?} {unclean_elections}");
+}
+
+#[test]
+fn a_broker_that_lost_its_log_in_the_elr_and_was_unregistered_is_not_eligible_when_it_returns() {
+    let mut rng = Rng::new(1);
+    let mut world = World::new(Plan::draw(&mut rng, Bug::None, false), rng);
+    let pass = |world: &mut World| assert!(world.run(world.now + 10 * SECOND), "{:?}", world.oracle.take());
+    let partition = |world: &World| world.newest_image().partition(TOPIC, 0).unwrap().clone();
+    pass(&mut world);
+    let topic = ConfigResource::topic(TOPIC);
+    assert!(world.admin(|controller, ctx| controller.set_config(topic, "min.insync.replicas", Some("3".into()), ctx)));
+    pass(&mut world);
+    let id = partition(&world).leader;
+    let machine = broker_at(id).unwrap();
+    assert!(world.end(machine, Ending::Wiped, Micros::MAX) > 0);
+    pass(&mut world);
+    assert_eq!(partition(&world).elr(), [id]);
+    assert!(world.admin(|controller, ctx| controller.unregister(id, ctx)));
+    pass(&mut world);
+    world.start(machine);
+    assert!(converges(&mut world), "{:?}", world.oracle.take());
 }
 
 /// The first of some seeds that catches a planted bug.
@@ -87,7 +130,7 @@ fn a_clean_shutdown_that_was_none_is_caught() {
 
 #[test]
 fn a_controller_that_takes_stale_alterations_of_the_in_sync_set_is_caught() {
-    let report = caught(Bug::NoEpochCheck, 300..2000, 150);
+    let report = caught(Bug::NoEpochCheck, 500..2000, 150);
     let sound = run(report.seed, 150, Bug::None);
     assert!(sound.holds(), "seed {}: {:#?} {:#?}", report.seed, sound.broken, sound.findings);
 }

@@ -14,7 +14,7 @@ use super::queue::Queue;
 use super::raft::Raft;
 use super::rng::Rng;
 use super::time::{BROKER_TICK, CLIENT_TICK, CONTROLLER_TICK, MS, Micros};
-use logbus_model::{BrokerId, Offset};
+use logbus_model::Offset;
 
 /// What happens.
 #[derive(Debug)]
@@ -455,13 +455,13 @@ impl World {
         }
     }
 
-    /// Has the active controller move a partition to these brokers. Whether it took that.
-    pub(super) fn move_replicas(&mut self, part: usize, replicas: &[BrokerId]) -> bool {
+    /// Sends an admin request to the active controller. Returns `false` if there is none or it changed nothing.
+    pub(super) fn admin(&mut self, request: impl FnOnce(&mut Controller, &mut Ctx<'_>) -> bool) -> bool {
         let Some(place) = self.controllers.iter().position(Controller::is_active) else { return false };
-        let moves = self.controllers[place].move_replicas(part, replicas, &mut ctx!(self, Addr::Controller(place)));
+        let changed = request(&mut self.controllers[place], &mut ctx!(self, Addr::Controller(place)));
         self.write(place);
         self.send_all();
-        moves
+        changed
     }
 
     /// Begins the read at the end.

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use super::super::context::Ctx;
+use super::super::controller::topic_config;
 use super::super::message::{Addr, Message, PartIndex};
 use super::super::raft::Entry;
 use super::super::time::{BROKER_HEARTBEAT, LAG_MAX_MS, MS, REQUEST_TIMEOUT};
@@ -166,6 +167,9 @@ impl Broker {
     }
 
     fn take_changes(&mut self, changes: &MetadataChanges, old: &MetadataImage, ctx: &mut Ctx<'_>) {
+        // As in the runtime, a higher minimum applies before the new assignments and a lower one after them.
+        let min_isr = topic_config(&self.image, "min.insync.replicas").unwrap_or(self.rules.min_insync);
+        self.rules.min_insync = self.rules.min_insync.max(min_isr);
         for change in changes.for_broker(self.id, old, &self.image) {
             match change {
                 LocalChange::Lead { partition, state, .. } | LocalChange::Follow { partition, state, .. } => {
@@ -178,6 +182,12 @@ impl Broker {
                     self.replicas[part].leave(self.id, ctx);
                     self.checkpoint[part] = Offset::ZERO;
                 }
+            }
+        }
+        if min_isr < self.rules.min_insync {
+            self.rules.min_insync = min_isr;
+            for replica in &mut self.replicas {
+                replica.advance(self.place, self.rules, ctx);
             }
         }
         for id in &changes.brokers {

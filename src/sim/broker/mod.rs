@@ -102,6 +102,8 @@ pub struct Broker {
     previous_epoch: i64,
     stopping: bool,
     may_stop: bool,
+    /// Whether an operator restarts it once its registration is gone. A running broker does not register again.
+    restarts_when_unregistered: bool,
     loader: MetadataLoader,
     image: Arc<MetadataImage>,
     /// Whether it has seen its own registration and opened its partitions.
@@ -139,6 +141,7 @@ impl Broker {
             previous_epoch: disk.clean_epoch.unwrap_or(-1),
             stopping: false,
             may_stop: false,
+            restarts_when_unregistered: false,
             loader: disk.loader,
             image: Arc::default(),
             opened: false,
@@ -184,9 +187,23 @@ impl Broker {
         self.stopping = true;
     }
 
-    /// Whether a controlled shutdown is done.
-    pub const fn may_stop(&self) -> bool {
-        self.may_stop
+    /// Makes the broker stop, to be started again, once it sees that it was unregistered.
+    pub const fn restart_when_unregistered(&mut self) {
+        self.restarts_when_unregistered = true;
+    }
+
+    /// Whether a controlled shutdown is done, or the broker was unregistered.
+    pub fn may_stop(&self) -> bool {
+        let is_unregistered = || {
+            let has_read_registration = (0..=self.image.offset().get()).contains(&self.epoch);
+            has_read_registration && self.image.broker(self.id).is_none_or(|broker| broker.epoch != self.epoch)
+        };
+        self.may_stop || (self.restarts_when_unregistered && is_unregistered())
+    }
+
+    /// Returns the `min.insync.replicas` that it applies.
+    pub const fn min_isr(&self) -> usize {
+        self.rules.min_insync
     }
 
     /// Its epoch; -1 until it is registered.

@@ -110,7 +110,8 @@ impl Consumer {
     fn go_on_from_start(&mut self, part: PartIndex, start: Result<Offset, ErrorCode>, ctx: &mut Ctx<'_>) {
         self.asked[part] = None;
         let (at, Ok(start)) = (self.positions[part], start) else { return self.leaders.refresh(ctx.now) };
-        if at > start {
+        // After an unclean election, the consumer resets its position as `auto.offset.reset=earliest` does.
+        if at > start && ctx.oracle.elections.unclean == 0 {
             // Retention takes from the start. Out of range behind it is behind the end.
             let what = format!("a consumer at {at} is out of range in partition {part}, which begins at {start}");
             return ctx.oracle.broken("what consumers read stays there", what);

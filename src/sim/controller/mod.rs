@@ -1,6 +1,7 @@
 //! A simulated controller: the real decisions and the real images over the simulated quorum, driven as
 //! `broker::runtime::controller` drives them: a decision moves the tip at once, and is answered when it is committed.
 
+mod admin;
 mod planted;
 mod rules;
 
@@ -14,14 +15,11 @@ use super::rng::Rng;
 use super::time::{BROKER_SESSION_MS, FETCH_WAIT, Micros};
 use logbus_model::{BrokerId, ErrorCode, LeaderEpoch, Offset, TimestampMs, Uuid};
 use logbus_state::controller::{
-    BrokerSessions, Context, Decision, Defaults, Refusal, alter_partition, alter_partition_reassignments,
-    broker_heartbeat, create_topics, fence_broker, offsets_taken, register_broker,
+    BrokerSessions, Context, Decision, Defaults, Refusal, alter_partition, broker_heartbeat, create_topics,
+    elect_unclean_leaders, fence_broker, offsets_taken, register_broker,
 };
 use logbus_state::metadata::{
     ConfigKind, LogPosition, MetadataChanges, MetadataImage, MetadataLoader, SUPPORTED_FEATURES, bootstrap_records,
-};
-use logbus_wire::messages::alter_partition_reassignments::{
-    AlterPartitionReassignmentsRequest, ReassignablePartition, ReassignableTopic,
 };
 use logbus_wire::messages::broker_heartbeat::BrokerHeartbeatRequest;
 use logbus_wire::messages::broker_registration::{BrokerRegistrationRequest, Feature, Listener};
@@ -29,6 +27,8 @@ use logbus_wire::messages::create_topics::{CreatableTopic, CreateTopicsRequest};
 use logbus_wire::records::metadata::{
     AbortTransactionRecord, BeginTransactionRecord, ConfigRecord, EndTransactionRecord, MetadataRecord,
 };
+
+pub use self::admin::topic_config;
 
 /// The one topic of a simulated cluster.
 pub const TOPIC: &str = "orders";
@@ -167,21 +167,6 @@ impl Controller {
         self.go_on(ctx);
     }
 
-    /// Moves a partition to other brokers, as AlterPartitionReassignments asks. Whether that changes anything.
-    pub fn move_replicas(&mut self, part: usize, replicas: &[BrokerId], ctx: &mut Ctx<'_>) -> bool {
-        let Some(active) = self.active.as_ref().filter(|_| self.raft.is_active()) else { return false };
-        let rules = rules::Rules { min_insync: self.topic.min_insync };
-        let context = Context { image: &active.tip, rules: &rules, defaults: DEFAULTS };
-        let replicas = Some(replicas.iter().map(|id| id.get()).collect());
-        let partition = ReassignablePartition { partition_index: part as i32, replicas };
-        let topic = ReassignableTopic { name: TOPIC.to_owned(), partitions: vec![partition] };
-        let request = AlterPartitionReassignmentsRequest { topics: vec![topic], ..Default::default() };
-        let records = alter_partition_reassignments(&context, &request).records;
-        let moves = !records.is_empty() && self.propose(records, ctx);
-        self.go_on(ctx);
-        moves
-    }
-
     /// Takes the time. To be called every [`super::time::CONTROLLER_TICK`].
     pub fn tick(&mut self, ctx: &mut Ctx<'_>) {
         self.raft.tick(ctx.now, ctx.rng);
@@ -190,6 +175,7 @@ impl Controller {
         self.serve_observers(|until| !leads || until <= now, ctx);
         self.fence_the_silent(ctx);
         self.create_topic(ctx);
+        self.submit(ctx, |context| elect_unclean_leaders(context).records);
         self.go_on(ctx);
     }
 
@@ -319,6 +305,7 @@ impl Controller {
                 return false;
             }
         }
+        ctx.oracle.elections.decided(&active.tip, &next);
         let offset = active.tip.offset() + offsets_taken(records.len());
         active.tip = next.at(LogPosition { offset, epoch: LeaderEpoch(active.term as i32) });
         let proposed = self.raft.propose(wrapped(records).map(Arc::new), ctx.now);

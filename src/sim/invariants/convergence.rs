@@ -4,22 +4,23 @@
 use super::super::broker::Broker;
 use super::super::client::Producer;
 use super::super::controller::{Controller, TOPIC};
+use super::super::log::SimLog;
 use super::super::message::broker_at;
 use super::super::time::{HEALED_WITHIN, MS, SECOND};
 use super::super::world::{Slot, World};
 
 /// Ends all faults, and waits until everything goes on, is settled, and is read. `false` if that takes too long, or another
-/// rule is broken meanwhile.
+/// rule is broken meanwhile, or an unclean election has happened: see [`recovers`].
 pub(in super::super) fn converges(world: &mut World) -> bool {
     let healed = world.now;
-    world.network.heal();
-    for machine in &mut world.machines {
-        machine.slow_disk_until = 0;
-    }
+    heal(world);
     let deadline = healed + HEALED_WITHIN;
     let mut stage = Stage::GoesOn;
     while world.now < deadline {
         if !world.run(world.now + 250 * MS) {
+            return false;
+        }
+        if world.oracle.elections.unclean > 0 {
             return false;
         }
         stage = match stage {
@@ -45,6 +46,47 @@ pub(in super::super) fn converges(world: &mut World) -> bool {
         .oracle
         .broken("the cluster is whole again in time", format!("{} s after all healed {open}", HEALED_WITHIN / SECOND));
     false
+}
+
+fn heal(world: &mut World) {
+    world.network.heal();
+    for machine in &mut world.machines {
+        machine.slow_disk_until = 0;
+    }
+}
+
+/// Checks what is still promised after an unclean election: all replicas rejoin the ISR in time, with their leader's log.
+pub(in super::super) fn recovers(world: &mut World) {
+    heal(world);
+    world.producers.iter_mut().for_each(Producer::stop);
+    let deadline = world.now + HEALED_WITHIN;
+    while let Some(what) = what_is_open(world).or_else(|| divergence(world)) {
+        if world.now >= deadline {
+            return world.oracle.broken("the cluster recovers from an unclean election", what);
+        }
+        if !world.run(world.now + 250 * MS) {
+            return;
+        }
+    }
+}
+
+/// Returns a replica whose log differs from its leader's, if there is one.
+fn divergence(world: &World) -> Option<String> {
+    for (part, partition) in world.newest_image().topic(TOPIC)?.iter() {
+        let log = |id| Some(world.brokers[broker_at(id)?].broker()?.replicas()[part as usize].log());
+        let leader = log(partition.leader)?;
+        for id in &partition.replicas {
+            let replica = log(*id)?;
+            let start = leader.start().max(replica.start());
+            let records = |log: &SimLog| -> Vec<(i64, u64)> {
+                log.batches().iter().flat_map(|batch| batch.records()).filter(|(at, _)| *at >= start.get()).collect()
+            };
+            if replica.end() != leader.end() || records(replica) != records(leader) {
+                return Some(format!("the log of partition {part} on broker {id} differs from its leader's"));
+            }
+        }
+    }
+    None
 }
 
 enum Stage {

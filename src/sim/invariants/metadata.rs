@@ -19,7 +19,7 @@ impl Metadata {
                 (None, None) => true,
                 _ => false,
             };
-            known.term == entry.term && same_record
+            known.term == entry.term && known.voters == entry.voters && same_record
         };
         match self.entries.get(at) {
             None if at == self.entries.len() => self.entries.push(entry.clone()),
@@ -39,7 +39,7 @@ mod tests {
     #[test]
     fn another_entry_at_a_committed_offset_is_found() {
         let mut metadata = Metadata::default();
-        let entry = |term| Entry { term, record: None };
+        let entry = |term| Entry { term, record: None, voters: None };
         metadata.committed(0, &entry(1));
         metadata.committed(0, &entry(1));
         assert!(metadata.found.is_empty());

@@ -7,6 +7,7 @@ mod convergence;
 mod dense;
 mod durability;
 mod electable;
+mod elections;
 mod leaders;
 mod metadata;
 mod order;
@@ -14,10 +15,11 @@ mod restarts;
 mod watermark;
 
 pub use agreement::Agreement;
-pub(super) use convergence::{converges, what_lacks};
+pub(super) use convergence::{converges, recovers, what_lacks};
 pub use dense::check_log;
 pub use durability::Durability;
 pub use electable::Electable;
+pub use elections::Elections;
 pub use leaders::Leaders;
 pub use metadata::Metadata;
 pub use order::Order;
@@ -60,6 +62,8 @@ pub struct Oracle {
     pub electable: Electable,
     /// Offsets do not go back over restarts.
     pub restarts: Restarts,
+    /// Unclean elections happen only where they are allowed.
+    pub elections: Elections,
     other: Found,
 }
 
@@ -84,28 +88,34 @@ impl Oracle {
         self.electable.is_in_sync(part, place, end, &self.ledger);
     }
 
-    fn lists(&mut self) -> [&mut Found; 10] {
-        [
-            &mut self.leaders.found,
-            &mut self.controllers.found,
+    /// Returns the findings of all rules. After an unclean election, those about committed records no longer count.
+    fn lists(&mut self) -> impl Iterator<Item = &mut Found> {
+        let keeps_records = self.elections.unclean == 0;
+        let of_records = [
             &mut self.watermarks.found,
             &mut self.ledger.found,
-            &mut self.metadata.found,
             &mut self.durability.found,
             &mut self.order.found,
             &mut self.electable.found,
+        ];
+        let others = [
+            &mut self.leaders.found,
+            &mut self.controllers.found,
+            &mut self.metadata.found,
             &mut self.restarts.found,
+            &mut self.elections.found,
             &mut self.other,
-        ]
+        ];
+        of_records.into_iter().filter(move |_| keeps_records).chain(others)
     }
 
     /// Whether a rule is broken.
     pub fn is_broken(&mut self) -> bool {
-        self.lists().iter().any(|list| !list.is_empty())
+        self.lists().any(|list| !list.is_empty())
     }
 
     /// What is broken, since this was asked last.
     pub fn take(&mut self) -> Found {
-        self.lists().into_iter().flat_map(std::mem::take).collect()
+        self.lists().flat_map(std::mem::take).collect()
     }
 }
