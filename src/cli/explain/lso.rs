@@ -6,8 +6,8 @@ use crate::human;
 use crate::output::Listing;
 use crate::table::Table;
 use logbus_client::At;
-use logbus_model::TimestampMs;
-use logbus_ops::transactions::{self, Answer, HeldBack};
+use logbus_model::{SuggestedCommand, TimestampMs};
+use logbus_ops::transactions::{self, Answer, Described, HeldBack};
 
 /// Show which transaction holds readers of committed records back, and what ends it
 ///
@@ -46,9 +46,7 @@ impl Args {
             self.output.print("held_back", &held_back, names, |_| table(&held_back, now))?;
         }
         if self.output.is_table() {
-            let mut next: Vec<String> = held_back.iter().filter_map(ends_it).collect();
-            next.dedup();
-            next.iter().for_each(|command| note!("next: {command}"));
+            advice(&held_back, now).iter().for_each(|line| note!("{line}"));
         }
         for ((topic, partition), refusal) in &untold {
             CliError::from(refusal.clone().about(format!("{topic}-{partition}"))).print();
@@ -96,22 +94,39 @@ fn ends(held: &HeldBack, now: i64) -> String {
         (Some(t), _) if t.state != "Ongoing" => "when its coordinator can".to_owned(),
         (Some(t), _) => {
             let left = t.started_ms.map(|started| started + i64::from(t.timeout_ms) - now);
-            human::or_empty(left, |left| format!("in {}", human::millis(left.max(0))))
+            human::or_empty(left, |left| match left {
+                ..0 => "overdue".to_owned(),
+                _ => format!("within {}", human::millis(left)),
+            })
         }
         (None, Some(_)) => "never".to_owned(),
         (None, None) => "now".to_owned(),
     }
 }
 
-/// The command that ends it.
-fn ends_it(held: &HeldBack) -> Option<String> {
-    let HeldBack { topic, partition, producer, transaction, .. } = held;
-    match (transaction, producer.as_ref()?.transaction_start) {
-        (Some(t), _) if t.state == "Ongoing" => {
-            Some(format!("logbus transactions abort --transactional-id {}", t.transactional_id))
-        }
-        (Some(t), _) => Some(format!("logbus transactions describe {}", t.transactional_id)),
-        (None, Some(start)) => Some(format!("logbus transactions abort {topic}:{partition} --start-offset {start}")),
-        (None, None) => None,
+/// Returns what to do next. Only a hanging transaction is aborted: any other one may still be committed.
+fn advice(held_back: &[HeldBack], now: i64) -> Vec<String> {
+    let is_running = |t: &Described| {
+        t.state == "Ongoing" && t.started_ms.is_none_or(|started| now - started <= i64::from(t.timeout_ms))
+    };
+    let mut lines = Vec::new();
+    if held_back.iter().filter_map(|held| held.transaction.as_ref()).any(is_running) {
+        lines.push("Ongoing transactions are normal: each ends when its producer commits or".to_owned());
+        lines.push("its timeout expires. Ending one by hand discards its records.".to_owned());
     }
+    for HeldBack { topic, partition, producer, transaction, .. } in held_back {
+        let command = match (transaction, producer.as_ref().and_then(|producer| producer.transaction_start)) {
+            (Some(t), _) if is_running(t) => continue,
+            (Some(t), _) => SuggestedCommand::new("transactions describe").arg(&t.transactional_id),
+            (None, Some(start)) => SuggestedCommand::new("transactions abort")
+                .arg(format!("{topic}:{partition}"))
+                .option("--start-offset", start),
+            (None, None) => continue,
+        };
+        let line = format!("next: {command}");
+        if !lines.contains(&line) {
+            lines.push(line);
+        }
+    }
+    lines
 }

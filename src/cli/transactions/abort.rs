@@ -3,10 +3,12 @@
 use crate::actions::Actions;
 use crate::connect::Connect;
 use crate::error::{CliError, Exit};
+use crate::human;
 use crate::output::Output;
-use logbus_client::{ClientError, Cluster};
-use logbus_model::ErrorCode;
-use logbus_ops::transactions::{self, AbortSpec};
+use crate::terminal::cell;
+use logbus_client::{At, ClientError, Cluster};
+use logbus_model::{ErrorCode, TimestampMs};
+use logbus_ops::transactions::{self, AbortSpec, Described, Owner};
 use logbus_ops::{OpsError, Result};
 
 /// End an open transaction; shows it, needs --yes to change anything
@@ -56,26 +58,39 @@ impl Args {
                 _ => Err(OpsError::Invalid("neither a partition nor a transactional id is named".into())),
             }
         });
-        let said = said.map_err(|error| match error.has_hint() {
+        let Outcome { summary, consequences } = said.map_err(|error| match error.has_hint() {
             true => error,
             false => error.with_hint("`logbus producers list TOPIC` shows where open transactions begin"),
         })?;
-        actions.did(&name, &said)?;
+        actions.did(&name, &summary)?;
+        for line in consequences {
+            if self.output.is_table() { actions.say(&line)? } else { note!("warning: {}", cell(&line)) }
+        }
         actions.finish("add --yes to end it")
     }
 }
 
-async fn by_id(cluster: &Cluster, id: &str, yes: bool) -> Result<String> {
-    let t = transactions::describe(cluster, id).await?;
-    let of = format!("the transaction of {id} (producer {}, {})", t.producer_id, t.state);
-    if !yes {
-        return Ok(format!("would end {of} in {} partitions", t.partitions.len()));
-    }
-    transactions::terminate(cluster, id).await?;
-    Ok(format!("ended {of} in {} partitions", t.partitions.len()))
+/// Partitions that are named before the rest is only counted.
+const NAMED: usize = 3;
+
+/// What was done or would be done, and what it costs.
+struct Outcome {
+    summary: String,
+    consequences: Vec<String>,
 }
 
-async fn in_partition(cluster: &Cluster, at: (String, i32), start: i64, yes: bool) -> Result<String> {
+async fn by_id(cluster: &Cluster, id: &str, yes: bool) -> Result<Outcome> {
+    let t = transactions::describe(cluster, id).await?;
+    let of = format!("the transaction of {id} (producer {}, {})", t.producer_id, t.state);
+    let consequences = consequences(&t, TimestampMs::now().0);
+    if yes {
+        transactions::terminate(cluster, id).await?;
+    }
+    let verb = if yes { "ended" } else { "would end" };
+    Ok(Outcome { summary: format!("{verb} {of} in {} partitions", t.partitions.len()), consequences })
+}
+
+async fn in_partition(cluster: &Cluster, at: (String, i32), start: i64, yes: bool) -> Result<Outcome> {
     let name = format!("{}-{}", at.0, at.1);
     let mut found = transactions::describe_producers(cluster, std::slice::from_ref(&at), None).await?;
     let producers = found.remove(&at).unwrap_or(Ok(Vec::new())).map_err(|refusal| refusal.about(&name))?;
@@ -84,8 +99,11 @@ async fn in_partition(cluster: &Cluster, at: (String, i32), start: i64, yes: boo
         return Err(ClientError::refused(name, ErrorCode::InvalidTxnState, message).into());
     };
     let of = format!("the transaction of producer {} from offset {start} on in {name}", p.producer_id);
+    // An abort needs only the partition leader, so it must still work while a coordinator is down.
+    let owner = transactions::owner(cluster, &at, &p).await.ok();
+    let consequences = partition_consequences(owner.as_ref(), &at);
     if !yes {
-        return Ok(format!("would abort {of}"));
+        return Ok(Outcome { summary: format!("would abort {of}"), consequences });
     }
     let spec = AbortSpec {
         topic: at.0,
@@ -95,5 +113,46 @@ async fn in_partition(cluster: &Cluster, at: (String, i32), start: i64, yes: boo
         coordinator_epoch: p.coordinator_epoch.max(0),
     };
     transactions::abort(cluster, &spec).await?;
-    Ok(format!("aborted {of}"))
+    Ok(Outcome { summary: format!("aborted {of}"), consequences })
+}
+
+/// Describes what ending the transaction of a transactional id costs its producer.
+fn consequences(t: &Described, now_ms: i64) -> Vec<String> {
+    let mut lines = Vec::new();
+    match t.state.as_str() {
+        "Ongoing" => {
+            let age = human::or_empty(t.started_ms, |started| human::millis((now_ms - started).max(0)));
+            let timeout = human::millis(i64::from(t.timeout_ms));
+            let named = t.partitions.iter().take(NAMED).map(|(topic, partition)| format!("{topic}-{partition}"));
+            let mut partitions = named.collect::<Vec<_>>().join(", ");
+            if t.partitions.len() > NAMED {
+                partitions.push_str(&format!(" and {} more", t.partitions.len() - NAMED));
+            }
+            lines.push(format!("Its coordinator tracks it: open for {age}, with a timeout of {timeout}."));
+            lines.push(format!("The producer loses all records of this transaction, in {partitions}."));
+            lines.push("A Flink sink does not write checkpointed records again: they are lost for good.".to_owned());
+        }
+        "PrepareCommit" | "PrepareAbort" | "PrepareEpochFence" => {
+            lines.push("The coordinator is already ending it, and the outcome does not change.".to_owned());
+        }
+        _ => lines.push("No transaction was open at the time of the check.".to_owned()),
+    }
+    lines.push("The producer is fenced: it fails until it is restarted.".to_owned());
+    lines
+}
+
+/// Describes what an abort marker in one partition costs. `owner` is `None` if it could not be looked up.
+fn partition_consequences(owner: Option<&Owner>, (topic, partition): &At) -> Vec<String> {
+    let loss = format!("The producer loses the records of this transaction in {topic}-{partition}.");
+    let partial = "If it commits, the commit succeeds without them, and it gets no error.".to_owned();
+    match owner {
+        Some(Owner::Hanging) => vec!["It is hanging: no coordinator will end it.".to_owned(), loss],
+        Some(Owner::Ended) => vec!["It has just ended by itself.".to_owned()],
+        Some(Owner::Coordinator(t)) => {
+            vec![format!("It is not hanging: transaction {} is {}.", t.transactional_id, t.state), loss, partial]
+        }
+        Some(Owner::Unknown(_)) | None => {
+            vec!["It may still be running: its state is unknown.".to_owned(), loss, partial]
+        }
+    }
 }

@@ -7,7 +7,7 @@ use crate::error::{CliError, Exit};
 use crate::human;
 use crate::output::{Listing, say};
 use crate::table::Table;
-use logbus_model::TimestampMs;
+use logbus_model::{SuggestedCommand, TimestampMs};
 use logbus_ops::transactions::{self, Hanging, Search};
 
 /// Find transactions that no coordinator will end
@@ -55,7 +55,8 @@ impl Args {
         self.output.print("hanging_transactions", &found, names, |_| table(&found, now))?;
         if let Some(h) = found.first().filter(|_| self.output.is_table()) {
             let start = h.producer.transaction_start.unwrap_or_default();
-            say(&format!("next: logbus transactions abort {}:{} --start-offset {start}\n", h.topic, h.partition))?;
+            let abort = SuggestedCommand::new("transactions abort").arg(format!("{}:{}", h.topic, h.partition));
+            say(&format!("next: {}\n", abort.option("--start-offset", start)))?;
         }
         silent.map_or(Ok(Exit::Done), Err)
     }

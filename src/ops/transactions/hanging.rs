@@ -1,13 +1,12 @@
 //! Transactions that a partition still waits for, and that no coordinator will end.
 
-use std::collections::BTreeMap;
-
 use serde::Serialize;
 
-use super::{Described, ListFilter, Producer, describe, describe_producers, list};
+use super::owners::{Owner, owners};
+use super::{Producer, describe_producers};
 use crate::{Refusal, Result};
 use logbus_client::{At, ClientError, Cluster, Topics};
-use logbus_model::ErrorCode;
+use logbus_model::SortRows as _;
 
 /// A transaction that hangs in a partition.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
@@ -55,7 +54,7 @@ pub async fn find_hanging(
     older_than_ms: i64,
     now_ms: i64,
 ) -> Result<Search> {
-    let mut open: BTreeMap<i64, Vec<Hanging>> = BTreeMap::new();
+    let mut open: Vec<(At, Producer)> = Vec::new();
     let mut untold = Vec::new();
     for ((topic, partition), producers) in describe_producers(cluster, partitions, broker).await? {
         let producers = producers.unwrap_or_else(|refusal| {
@@ -65,61 +64,19 @@ pub async fn find_hanging(
         for producer in producers {
             let is_old = now_ms.saturating_sub(producer.last_timestamp_ms) > older_than_ms;
             if producer.transaction_start.is_some() && is_old {
-                let candidate = Hanging { topic: topic.clone(), partition, producer };
-                open.entry(candidate.producer.producer_id).or_default().push(candidate);
+                open.push(((topic.clone(), partition), producer));
             }
         }
     }
-    if open.is_empty() {
-        return Ok(Search { found: Vec::new(), untold });
-    }
-    let filter = ListFilter { producer_ids: open.keys().copied().collect(), ..ListFilter::default() };
-    let mut known: BTreeMap<i64, Described> = BTreeMap::new();
-    for listed in list(cluster, &filter).await?.whole()? {
-        match describe(cluster, &listed.transactional_id).await {
-            Ok(described) => drop(known.insert(listed.producer_id, described)),
-            Err(error) if error.code() == Some(ErrorCode::TransactionalIdNotFound) => {}
-            Err(error) => return Err(error.into()),
+    open.sort_rows_by_key(|(_, producer)| producer.producer_id);
+    let owners = owners(cluster, &open, broker, older_than_ms).await?;
+    let mut found = Vec::new();
+    for ((at, producer), owner) in open.into_iter().zip(owners) {
+        match owner {
+            Owner::Hanging => found.push(Hanging { topic: at.0, partition: at.1, producer }),
+            Owner::Unknown(refusal) if untold.iter().all(|(other, _)| *other != at) => untold.push((at, refusal)),
+            Owner::Unknown(_) | Owner::Coordinator(_) | Owner::Ended => {}
         }
     }
-    let found = open.into_iter().flat_map(|(id, candidates)| unknown_to(known.get(&id), candidates)).collect();
     Ok(Search { found, untold })
-}
-
-/// The candidates that are not in the transaction that their coordinator knows.
-fn unknown_to(described: Option<&Described>, mut candidates: Vec<Hanging>) -> Vec<Hanging> {
-    let known: &[At] = described.map_or(&[], |d| &d.partitions);
-    candidates.retain(|c| !known.iter().any(|(topic, partition)| *topic == c.topic && *partition == c.partition));
-    candidates
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn what_the_coordinator_knows_to_be_open_does_not_hang() {
-        let producer = Producer {
-            producer_id: 7,
-            producer_epoch: 0,
-            coordinator_epoch: 0,
-            last_sequence: 0,
-            last_timestamp_ms: 0,
-            transaction_start: Some(3),
-        };
-        let in_partition = |partition| Hanging { topic: "t".into(), partition, producer: producer.clone() };
-        let described = Described {
-            transactional_id: "x".into(),
-            coordinator: 1,
-            producer_id: 7,
-            producer_epoch: 0,
-            state: "Ongoing".into(),
-            timeout_ms: 60_000,
-            started_ms: Some(0),
-            partitions: vec![("t".into(), 0)],
-        };
-        let both = || vec![in_partition(0), in_partition(1)];
-        assert_eq!(unknown_to(Some(&described), both()), [in_partition(1)]);
-        assert_eq!(unknown_to(None, both()), both());
-    }
 }

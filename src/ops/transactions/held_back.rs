@@ -4,7 +4,8 @@ use std::collections::BTreeMap;
 
 use serde::Serialize;
 
-use super::{Described, ListFilter, Producer, describe, describe_producers, list};
+use super::owners::{MAX_TIMEOUT_MS, Owner, owners};
+use super::{Described, Producer, describe_producers};
 use crate::{Refusal, Result};
 use logbus_client::{At, Cluster, Isolation, OffsetAt};
 use logbus_model::ErrorCode;
@@ -84,24 +85,21 @@ pub async fn held_back(cluster: &Cluster, partitions: &[At]) -> Result<Answer> {
         let (topic, partition) = at;
         answer.held_back.push(HeldBack { topic, partition, stable_offset, end_offset, producer, transaction: None });
     }
-    let producer_ids = answer.held_back.iter().filter_map(|held| Some(held.producer.as_ref()?.producer_id)).collect();
-    let filter = ListFilter { producer_ids, ..ListFilter::default() };
-    if filter.producer_ids.is_empty() {
-        return Ok(answer);
-    }
-    // A coordinator that is silent may know the transaction: without its word none may be called forgotten.
-    for listed in list(cluster, &filter).await?.whole()? {
-        let described = match describe(cluster, &listed.transactional_id).await {
-            Ok(described) => described,
-            Err(error) if error.code() == Some(ErrorCode::TransactionalIdNotFound) => continue,
-            Err(error) => return Err(error.into()),
-        };
-        for held in &mut answer.held_back {
-            let is_its = held.producer.as_ref().is_some_and(|producer| producer.producer_id == described.producer_id);
-            if is_its && described.partitions.iter().any(|(t, p)| *t == held.topic && *p == held.partition) {
-                held.transaction = Some(described.clone());
+    let open = |held: &HeldBack| Some(((held.topic.clone(), held.partition), held.producer.clone()?));
+    let open: Vec<(At, Producer)> = answer.held_back.iter().filter_map(open).collect();
+    let owners = owners(cluster, &open, None, MAX_TIMEOUT_MS).await?;
+    let mut owners: BTreeMap<At, Owner> = open.into_iter().map(|(at, _)| at).zip(owners).collect();
+    answer.held_back.retain_mut(|held| {
+        match owners.remove_entry(&(held.topic.clone(), held.partition)) {
+            Some((_, Owner::Coordinator(described))) => held.transaction = Some(described),
+            Some((_, Owner::Ended)) => held.producer = None,
+            Some((at, Owner::Unknown(refusal))) => {
+                answer.untold.push((at, refusal));
+                return false;
             }
+            Some((_, Owner::Hanging)) | None => {}
         }
-    }
+        true
+    });
     Ok(answer)
 }

@@ -4,11 +4,13 @@
 mod abort;
 mod hanging;
 mod held_back;
+mod owners;
 mod producers;
 
 pub use abort::{AbortSpec, abort, terminate};
 pub use hanging::{Hanging, Search, find_hanging, partitions_to_search};
 pub use held_back::{Answer, HeldBack, held_back};
+pub use owners::{Owner, owner};
 pub use producers::{Producer, ProducersOf, describe_producers};
 
 use serde::{Deserialize, Serialize};

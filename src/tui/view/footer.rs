@@ -67,6 +67,6 @@ fn keys(model: &Model) -> &'static str {
         Screen::Moves => "a cancel moves, clear throttles  / filter  s sort",
         Screen::Quorum => "s sort  / filter  ! only who does not follow",
         Screen::Events => "↑ ↓ scroll  / filter  ! only what got worse",
-        Screen::Transactions => "s sort  / filter  to end one: logbus transactions abort",
+        Screen::Transactions => "s sort  / filter  does one hang? try logbus explain lso",
     }
 }
