@@ -59,7 +59,12 @@ groups:
           summary: "{{ $value }} replicas of {{ $labels.instance }} cannot be compacted, and grow"
           next: logbus health
       - alert: ConsumerLag
-        expr: logbus_group_lag_records > 100000
+        # A lag that cannot be measured has no series. The second part keeps the alert firing during such an outage.
+        expr: >-
+          max by (group, topic) (logbus_group_lag_records) > 100000
+          or (max by (group, topic) (last_over_time(logbus_group_lag_records[6h])) > 100000
+          unless on (group, topic) logbus_group_lag_records)
+          and on () (logbus_group_lag_unknown > 0 or up{job="logbus"} == 0)
         for: 10m
         labels: {severity: warning}
         annotations:

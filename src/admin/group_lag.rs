@@ -8,7 +8,7 @@ use tokio::time::timeout;
 
 use super::page::Page;
 use super::{AdminState, exporters, metrics};
-use logbus_ops::lag::{Lags, lag};
+use logbus_ops::lag::{Lags, current_lag};
 
 /// How old an answer may be that is given again.
 const KEPT_FOR: Duration = Duration::from_secs(5);
@@ -27,7 +27,7 @@ impl Recent {
         {
             return Some(Arc::clone(lags));
         }
-        let lags = timeout(ANSWERED_WITHIN, lag(&state.cluster, Some(groups), Duration::ZERO)).await;
+        let lags = timeout(ANSWERED_WITHIN, current_lag(&state.cluster, groups)).await;
         *last = lags.ok().and_then(Result::ok).map(|lags| (Instant::now(), Arc::new(lags)));
         last.as_ref().map(|(_, lags)| Arc::clone(lags))
     }
@@ -43,7 +43,9 @@ pub(super) async fn collect(state: &AdminState, page: &mut Page) {
         page.add(&metrics::GROUPS_UNTOLD, &[], groups.len() as f64);
         return;
     };
-    page.add(&metrics::GROUPS_UNTOLD, &[], lags.untold.len() as f64);
+    let by_group = lags.rows.chunk_by(|a, b| a.group == b.group);
+    let incomplete = by_group.filter(|rows| rows.iter().any(|row| row.unknown_partitions() > 0)).count();
+    page.add(&metrics::GROUPS_UNTOLD, &[], (lags.untold.len() + incomplete) as f64);
     for row in &lags.rows {
         let labels = [("group", row.group.as_str()), ("topic", row.topic.as_str())];
         if let Some(records) = row.lag {

@@ -253,6 +253,11 @@ pub(super) async fn get_lag(
     let (Path(path), Path(at)) = (path?, partition?);
     let (cluster, group) = group_of(&state, &base, &path).await?;
     let positions = groups::whole_offsets(&state.cluster, &group).await?;
+    let wanted = positions.iter().find(|p| p.topic == at.topic_name && p.partition == at.partition_id);
+    if let Some((p, code)) = wanted.filter(|p| p.is_unknown()).and_then(|p| Some((p, p.error?))) {
+        let subject = format!("the lag of {} on {}-{} is not known", group.group, p.topic, p.partition);
+        return Err(ClientError::refused(subject, code, p.reason()).into());
+    }
     let found = lags(&positions).find(|(p, ..)| p.topic == at.topic_name && p.partition == at.partition_id);
     let missing =
         || Problem::not_found(format!("{} has no lag on {}-{}.", group.group, at.topic_name, at.partition_id));

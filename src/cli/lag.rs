@@ -2,14 +2,17 @@
 
 use std::time::Duration;
 
+use serde::Serialize;
+
 use super::connect::Connect;
 use super::error::{CliError, Exit};
 use super::human;
 use super::output::Listing;
 use super::partial_answer::PartialAnswer;
 use super::table::Table;
-use logbus_model::SortRows as _;
-use logbus_ops::lag::{self, Lags, TopicLag};
+use super::terminal::cell;
+use logbus_model::{SortRows as _, SuggestedCommand};
+use logbus_ops::lag::{self, Lags, TopicLag, Verdict};
 
 /// Show who is behind, by how much, and until when
 #[derive(Debug, clap::Args)]
@@ -40,6 +43,22 @@ pub struct Args {
 const NAMED_SAMPLE: Duration = Duration::from_secs(6);
 const ALL_SAMPLE: Duration = Duration::from_secs(1);
 
+/// A row of the JSON output.
+#[derive(Serialize)]
+struct Shown<'a> {
+    #[serde(flatten)]
+    row: &'a TopicLag,
+    /// The records that are known to be unread. `--max` applies to this.
+    min_unread: i64,
+    unknown_partitions: usize,
+}
+
+impl<'a> Shown<'a> {
+    fn new(row: &'a TopicLag) -> Shown<'a> {
+        Shown { row, min_unread: row.min_unread(), unknown_partitions: row.unknown_partitions() }
+    }
+}
+
 impl Args {
     /// Runs the command.
     pub fn run(self) -> Result<Exit, CliError> {
@@ -54,13 +73,16 @@ impl Args {
         for group in rows.chunk_by(|a, b| a.group == b.group) {
             untold.add_partitions(&group[0].group, group.iter().flat_map(|row| &row.partitions).map(|p| &p.standing));
         }
-        rows.sort_rows_by_key(|row| std::cmp::Reverse((row.lag_ms, row.lag)));
+        rows.sort_rows_by_key(|row| {
+            std::cmp::Reverse((row.unknown_partitions() > 0, min_lag_ms(row), row.min_unread()))
+        });
         if !rows.is_empty() || !self.output.is_table() {
             let names = || rows.iter().map(|r| r.group.clone()).collect();
-            self.output.print("lag", &rows, names, |_| table(&rows))?;
+            let shown: Vec<Shown<'_>> = rows.iter().map(Shown::new).collect();
+            self.output.print("lag", &shown, names, |_| table(&rows))?;
         }
-        if rows.is_empty() && untold.is_empty() && self.output.is_table() {
-            note!("no group has committed offsets");
+        if untold.is_empty() && self.output.is_table() {
+            self.print_hints(&rows);
         }
         let exit = untold.end(!rows.is_empty());
         if self.max.is_none() && self.max_time.is_none() {
@@ -83,10 +105,26 @@ impl Args {
         Ok(exit)
     }
 
+    fn print_hints(&self, rows: &[TopicLag]) {
+        if rows.is_empty() && self.groups.is_empty() {
+            note!("no group has committed offsets");
+        }
+        for name in self.groups.iter().filter(|name| rows.iter().all(|row| row.group != **name)) {
+            note!("group {} has no committed offsets and no subscription, so its lag is unknown", cell(name));
+        }
+        if let Some(row) = rows.iter().find(|row| matches!(row.verdict, Verdict::Rebalancing { .. })) {
+            note!("hint: consumers of {} may exceed max.poll.interval.ms, or keep restarting", cell(&row.group));
+        }
+        let is_open = |row: &&TopicLag| row.verdict.is_standstill() && row.verdict != Verdict::Stalled;
+        if let Some(row) = rows.iter().find(is_open).filter(|_| self.sample.is_none()) {
+            note!("next: {}", SuggestedCommand::new("lag").arg(&row.group).flag("--sample 1m"));
+        }
+    }
+
     /// Whether a lag is known to be above a limit.
     fn is_over(&self, row: &TopicLag) -> bool {
-        let records = self.max.is_some_and(|max| row.lag.is_some_and(|lag| lag > max));
-        let time = self.max_time.is_some_and(|max| row.lag_ms.is_some_and(|ms| ms as u128 > max.as_millis()));
+        let records = self.max.is_some_and(|max| row.min_unread() > max);
+        let time = self.max_time.is_some_and(|max| min_lag_ms(row).is_some_and(|ms| ms as u128 > max.as_millis()));
         records || time
     }
 
@@ -97,14 +135,27 @@ impl Args {
     }
 }
 
+/// Returns the age of the oldest unread record in the partitions that responded.
+fn min_lag_ms(row: &TopicLag) -> Option<i64> {
+    row.partitions.iter().filter_map(|p| p.lag_ms).max()
+}
+
+/// Shows a figure, or else its lower bound. CSV has plain numbers, so the cell stays empty there.
+fn or_at_least(exact: Option<i64>, min: Option<i64>, show: impl Fn(i64) -> String) -> String {
+    match (exact, min) {
+        (None, Some(min @ 1..)) if !human::is_exact() => format!("≥ {}", show(min)),
+        _ => human::or_empty(exact, show),
+    }
+}
+
 fn table(rows: &[TopicLag]) -> Table {
     let mut table = Table::new(&["GROUP", "TOPIC", ">LAG REC", ">LAG TIME", ">IN/S", ">OUT/S", "DRAINS IN", "VERDICT"]);
     for row in rows {
         table.row([
             row.group.clone(),
             row.topic.clone(),
-            human::or_empty(row.lag, human::count),
-            human::or_empty(row.lag_ms, |ms| human::duration(Duration::from_secs(ms as u64 / 1000))),
+            or_at_least(row.lag, Some(row.min_unread()), human::count),
+            or_at_least(row.lag_ms, min_lag_ms(row), |ms| human::duration(Duration::from_secs(ms as u64 / 1000))),
             human::or_empty(row.in_rate, human::rate),
             human::or_empty(row.out_rate, human::rate),
             match row.drains_in_s {

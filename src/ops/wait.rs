@@ -6,7 +6,7 @@ use super::evidence::Evidence;
 use super::groups::{self, PartitionLag};
 use super::health::{self, Level, Limits, Look};
 use super::in_sync;
-use super::lag::{GroupPosition, Verdict};
+use super::lag::{GroupPosition, Verdict, discount_markers};
 use super::reassign::progress;
 use super::restart;
 use crate::{OpsError, Result};
@@ -187,7 +187,8 @@ async fn lag_below(cluster: &Cluster, names: &[String], limit: u64) -> Result<Re
             }
             Err(e) => return Err(OpsError::from(e)),
         };
-        let rows = groups::whole_offsets(cluster, &described).await?;
+        let mut rows = groups::whole_offsets(cluster, &described).await?;
+        discount_markers(cluster, &mut rows).await;
         above.extend(above_limit(name, &rows, limit));
     }
     Ok(missing(above))

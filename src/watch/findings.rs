@@ -8,7 +8,7 @@ use super::parts::Part;
 use super::picture::Picture;
 use super::rows::Health;
 use super::samples::{BrokerSample, BrokerStatus, Since};
-use logbus_model::OFFSETS_TOPIC;
+use logbus_model::{OFFSETS_TOPIC, SuggestedCommand};
 use logbus_ops::causes::{self, Cause, Placed};
 use logbus_ops::evidence::{Evidence, Missing};
 
@@ -102,7 +102,7 @@ pub fn findings(picture: &Picture) -> Vec<Finding> {
     }
     for broker in snapshot.brokers.iter().filter(|b| b.failed_dirs > 0) {
         let dirs = format::plural(broker.failed_dirs, "log directory", "log directories");
-        let next = format!("logbus brokers log-dirs {}", broker.id);
+        let next = SuggestedCommand::new("brokers log-dirs").arg(broker.id).to_string();
         add(Health::Broken, false, format!("broker {} lost {dirs}", broker.id), Vec::new(), &next);
     }
     let partitions = || snapshot.topics.iter().flat_map(|t| &t.partitions);
@@ -121,7 +121,7 @@ pub fn findings(picture: &Picture) -> Vec<Finding> {
         let Some(percent) = broker.full_disk else { continue };
         let out = behind.remove(&broker.id).map(|out| format::plural(out, "replica out", "replicas out"));
         let cause = format!("the disk of broker {} is {percent} % full", broker.id);
-        let next = format!("logbus brokers log-dirs {}", broker.id);
+        let next = SuggestedCommand::new("brokers log-dirs").arg(broker.id).to_string();
         add(Health::AtRisk, false, cause, out.into_iter().collect(), &next);
     }
     if !behind.is_empty() {

@@ -3,6 +3,7 @@
 //! [`looks`] asks for them through `ops`, of any Kafka cluster. `top` and the admin daemon's page show the same picture, and
 //! so tell of an incident in the same words.
 
+mod activity;
 pub mod details;
 pub mod document;
 pub mod events;

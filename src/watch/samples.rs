@@ -7,6 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use super::recording::keyed;
 use logbus_model::{Uuid, uuid_as_text};
+use logbus_ops::lag::Activity;
 use logbus_ops::quorum::Quorum;
 use logbus_ops::reassign::progress::Progress;
 use logbus_ops::transactions::Described;
@@ -190,6 +191,9 @@ pub struct Waiting {
     pub looked: i64,
     /// Whose open transaction keeps the group from reading it.
     pub held_by: Option<String>,
+    /// The group's recent commits and rebalances, as of the offset in `committed`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub activity: Option<Activity>,
 }
 
 impl Waiting {

@@ -9,6 +9,7 @@ use parking_lot::Mutex;
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 
+use super::activity::ActivityCache;
 use super::details::{self, Answer, Question};
 use super::looks::Source;
 use super::open_transactions;
@@ -31,9 +32,6 @@ const MOVES_TAKE: Duration = Duration::from_secs(1);
 
 /// How long a broker may be silent before that is told: who looks again each second takes back at once what was too early.
 const PATIENCE: Duration = Duration::from_millis(900);
-
-/// So many groups that read one partition are told when their next records were written.
-const TURNS: usize = 4;
 
 /// What one part finds out and others wait for.
 struct Shared<T>(watch::Sender<Finding<T>>);
@@ -71,7 +69,8 @@ impl<T> Shared<T> {
 pub struct ClusterSource {
     cluster: Cluster,
     metadata: Shared<Metadata>,
-    groups: Shared<Vec<(String, Vec<PartitionLag>)>>,
+    groups: Shared<(Vec<DescribedGroup>, Vec<Vec<PartitionLag>>)>,
+    activity: tokio::sync::Mutex<ActivityCache>,
     away: Mutex<Away>,
     made: Mutex<Made>,
     min_isr: Mutex<Settings>,
@@ -100,6 +99,7 @@ impl ClusterSource {
             cluster: Cluster::new(ClientConfig { patience, ..config }),
             metadata: Shared::default(),
             groups: Shared::default(),
+            activity: tokio::sync::Mutex::default(),
             away: Mutex::default(),
             made: Mutex::default(),
             min_isr: Mutex::default(),
@@ -232,12 +232,13 @@ impl ClusterSource {
                 Err(why) => samples.push(bare(name, why.to_string())),
             }
         }
-        let mut standing = Vec::with_capacity(described.len());
+        let mut standing = (Vec::new(), Vec::new());
         for (group, told) in described.iter().zip(groups::offsets_of(&self.cluster, &described).await?) {
             match told {
                 Ok(rows) => {
                     samples.push(sample(group, &rows));
-                    standing.push((group.group.clone(), rows));
+                    standing.0.push(group.clone());
+                    standing.1.push(rows);
                 }
                 Err(why) => samples.push(bare(group.group.clone(), why.to_string())),
             }
@@ -248,41 +249,36 @@ impl ClusterSource {
     }
 
     async fn waiting(&self) -> HashMap<String, ByPartition<Waiting>> {
-        let groups = self.groups.get().await.unwrap_or_default();
-        let behind = |rows: &[PartitionLag]| rows.iter().filter(|row| row.lag > Some(0)).cloned().collect();
-        let mut rows: Vec<Vec<PartitionLag>> = groups.iter().map(|(_, rows)| behind(rows)).collect();
+        let known = self.groups.get().await.unwrap_or_default();
+        let (groups, rows) = &*known;
         let looked = TimestampMs::now().0;
-        let mut times = vec![BTreeMap::new(); rows.len()];
-        // Where records have to be read for their times, groups that stand at several places of one partition take turns.
-        for _ in 0..TURNS {
-            let found = lag::waiting_since(&self.cluster, &rows).await;
-            if found.iter().all(BTreeMap::is_empty) {
-                break;
-            }
-            for ((times, found), rows) in times.iter_mut().zip(found).zip(&mut rows) {
-                rows.retain(|row| row.lag > Some(0) && !found.contains_key(&(row.topic.clone(), row.partition)));
-                times.extend(found);
-            }
-            if rows.iter().all(Vec::is_empty) {
-                break;
-            }
-        }
-        let held = lag::held_back(&self.cluster, groups.iter().flat_map(|(_, rows)| rows)).await;
+        let mut activities = self.activity.lock().await;
+        let (unread, held, ()) = tokio::join!(
+            lag::first_unread(&self.cluster, rows),
+            lag::held_back(&self.cluster, rows.iter().flatten()),
+            activities.refresh(&self.cluster, groups, rows),
+        );
         let mut told = HashMap::with_capacity(groups.len());
-        for ((group, rows), times) in groups.iter().zip(times) {
+        for ((group, rows), unread) in groups.iter().zip(rows).zip(unread) {
             let mut of_group = ByPartition::new();
             for row in rows {
-                let next = times.get(&(row.topic.clone(), row.partition)).copied();
-                let written = next.and_then(lag::Next::written);
+                let at = (row.topic.clone(), row.partition);
+                let unread = unread.get(&at);
+                let next = unread.and_then(|unread| unread.next);
                 // Where records wait and none tells its time, nothing is known.
                 if next.is_some() || row.lag == Some(0) {
-                    let held = held.get(&(row.topic.clone(), row.partition));
-                    let held_by = held.and_then(|held| held.keeps(row.committed));
-                    let waiting = Waiting { committed: row.committed.unwrap_or(-1), written, looked, held_by };
+                    let resumes_at = row.committed.map(|committed| unread.map_or(committed, |unread| unread.offset));
+                    let waiting = Waiting {
+                        committed: row.committed.unwrap_or(-1),
+                        written: next.and_then(lag::Next::written),
+                        looked,
+                        held_by: held.get(&at).and_then(|held| held.keeps(resumes_at)),
+                        activity: Some(activities.get(group, row)),
+                    };
                     of_group.entry(row.topic.clone()).or_insert_with(HashMap::new).insert(row.partition, waiting);
                 }
             }
-            told.insert(group.clone(), of_group);
+            told.insert(group.group.clone(), of_group);
         }
         told
     }

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use super::format;
 use super::history::{GroupSeries, History};
 use super::samples::{GroupOffset, GroupSample, Waiting};
-use logbus_ops::lag::{self, Facts, GroupPosition, Reader, Watched};
+use logbus_ops::lag::{self, Activity, Facts, GroupPosition, Reader, Watched};
 
 /// Watched for less than this, a step of commits looks like a fast reader, and the time between two like a slow one.
 const LEAST_S: f64 = 10.0;
@@ -62,7 +62,7 @@ impl Verdict {
         let known: Vec<(&GroupOffset, Facts)> =
             group.offsets.iter().map(|o| (o, facts(group, o, watched, now))).collect();
         let mut readers: BTreeMap<Option<usize>, Reader> = BTreeMap::new();
-        known.iter().for_each(|(o, facts)| readers.entry(o.member).or_default().add(facts));
+        known.iter().for_each(|(o, facts)| readers.entry(o.member).or_default().add_with(facts, &activity(o)));
         // Of tens of thousands of partitions, one is put in words: the one that lags most of those that are worst.
         let mut at_worst: Option<(Doing, Said<'_>, &GroupOffset)> = None;
         let mut alike = 0;
@@ -82,7 +82,7 @@ impl Verdict {
         }
         let Some((worst, said, at)) = at_worst else { return Verdict::new(Doing::NotKnown, "no commits") };
         if worst == Doing::Ok {
-            return match (is_vouched, known.iter().all(|(_, facts)| is_recent(facts))) {
+            return match (is_vouched, known.iter().all(|(o, facts)| is_recent(facts) || activity(o).keeps_up(facts))) {
                 (false, _) => Verdict::new(Doing::NotKnown, "not known"),
                 (_, false) => Verdict::new(Doing::CatchingUp, "catching up"),
                 _ => Verdict::new(Doing::Ok, "ok"),
@@ -131,14 +131,17 @@ fn here<'a>(o: &'a GroupOffset, facts: &Facts, reader: &Reader) -> (Doing, Said<
     if let Some(reason) = &o.untold {
         return (Doing::NotKnown, Said::Untold(reason));
     }
-    let verdict = lag::judge(facts, reader).0;
+    let activity = activity(o);
+    let verdict = lag::judge_with(facts, reader, &activity).0;
     let held_by = o.waiting.as_ref().filter(|waiting| o.committed == Some(waiting.committed));
-    if let Some(whose) = held_by.and_then(|waiting| waiting.held_by.as_deref()).filter(|_| verdict.is_standstill()) {
+    if let Some(whose) =
+        held_by.and_then(|waiting| waiting.held_by.as_deref()).filter(|_| verdict.may_be_held_back(&activity))
+    {
         return (Doing::Broken, Said::HeldBack(whose));
     }
     let doing = match verdict {
         // A single look proves only that what waits has just come.
-        lag::Verdict::Ok if facts.watched.is_some() || is_recent(facts) => Doing::Ok,
+        lag::Verdict::Ok if facts.watched.is_some() || activity.commits.is_some() || is_recent(facts) => Doing::Ok,
         // Here the next look comes by itself.
         lag::Verdict::Ok
         | lag::Verdict::NotKnownYet
@@ -149,6 +152,12 @@ fn here<'a>(o: &'a GroupOffset, facts: &Facts, reader: &Reader) -> (Doing, Said<
         _ => Doing::Broken,
     };
     (doing, Said::Verdict(verdict))
+}
+
+fn activity(o: &GroupOffset) -> Activity {
+    let Some(waiting) = &o.waiting else { return Activity::default() };
+    let activity = waiting.activity.unwrap_or_default();
+    if o.committed.unwrap_or(-1) == waiting.committed { activity } else { activity.after_commit() }
 }
 
 /// What waits, if anything, has come since the last commits.
@@ -204,7 +213,7 @@ mod tests {
                     end: Some(end),
                     lag: Some((end - committed) as u64),
                     member: Some(0),
-                    waiting: Some(Waiting { committed, written: Some(0), looked: t * 1000, held_by: None }),
+                    waiting: Some(Waiting { committed, written: Some(0), looked: t * 1000, ..Waiting::default() }),
                     ..Default::default()
                 }
             };
@@ -242,6 +251,15 @@ mod tests {
     fn one_partition_that_stands_still_is_named_although_the_group_reads() {
         let v = judged(60, &[|t| (900 * t, 900 * t), |_| (5, 45)]);
         assert!(v.is_fault() && v.text.contains("t-1") && v.text.starts_with("stalled"), "{v:?}");
+    }
+
+    #[test]
+    fn a_group_without_members_is_not_stopped_at_the_first_poll() {
+        let waiting = Waiting { committed: 5, written: Some(0), looked: 20_000, ..Waiting::default() };
+        let (committed, start, end, lag) = (Some(5), Some(0), Some(9), Some(4));
+        let offset = GroupOffset { committed, start, end, lag, waiting: Some(waiting), ..Default::default() };
+        let group = GroupSample { state: "Empty".into(), offsets: vec![offset], ..Default::default() };
+        assert_eq!(Verdict::of(&group, &History::default(), 20_000, true).doing, Doing::NotKnown);
     }
 
     #[test]

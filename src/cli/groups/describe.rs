@@ -79,8 +79,9 @@ impl Args {
 fn page(shown: &Shown, members: bool, wide: bool) -> String {
     let group = &shown.group;
     let lag: Option<i64> = shown.offsets.iter().chain(&shown.uncommitted).filter_map(|o| o.lag).reduce(|a, b| a + b);
+    let at_least = if lag.is_some() && shown.offsets.iter().any(PartitionLag::is_unknown) { "at least " } else { "" };
     let mut text = format!(
-        "{}   {}   {}   {} members   lag {}   coordinator {} ({})\n\n",
+        "{}   {}   {}   {} members   lag {at_least}{}   coordinator {} ({})\n\n",
         cell(&group.group),
         group.state,
         group.kind.to_lowercase(),

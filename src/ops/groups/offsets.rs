@@ -49,6 +49,11 @@ impl PartitionLag {
         self.committed.is_some() || self.member.is_some() || self.error.is_some()
     }
 
+    /// Returns whether the partition exists but its lag could not be determined.
+    pub const fn is_unknown(&self) -> bool {
+        !matches!(self.error, None | Some(ErrorCode::UnknownTopicOrPartition | ErrorCode::UnknownTopicId))
+    }
+
     /// In a few words, why a figure is missing.
     pub fn reason(&self) -> Option<String> {
         Some(match self.error? {
@@ -128,6 +133,20 @@ pub async fn offsets_of(cluster: &Cluster, groups: &[DescribedGroup]) -> Result<
         });
     }
     Ok(standing)
+}
+
+impl DescribedGroup {
+    /// Returns the positions in all partitions of `topics`, for a group that has not committed any offset.
+    pub(crate) async fn uncommitted_offsets(&self, cluster: &Cluster, topics: &[String]) -> Result<Vec<PartitionLag>> {
+        if topics.is_empty() {
+            return Ok(Vec::new());
+        }
+        let metadata = cluster.metadata(Topics::Named(topics)).await?;
+        let all = metadata.topics.values().flat_map(|t| t.partitions.iter().map(|p| (t.name.clone(), p.index)));
+        let all = all.collect();
+        let ends = Ends::of(cluster, &all).await?;
+        Ok(rows(self, &Committed::new(), &ends, all))
+    }
 }
 
 /// Adds the partitions that a topic has beside those that a group has committed or its members have.

@@ -5,13 +5,14 @@ use std::time::{Duration, Instant};
 
 use tokio::task::JoinSet;
 
+use super::consumers::LagGaps;
 use super::{Look, certificates};
 use crate::causes::{self, Cause, Placed};
 use crate::cluster::{self, Side};
 use crate::configs::ResourceType;
 use crate::evidence::Evidence;
-use crate::groups::{self, ListedGroup};
-use crate::lag::GroupPosition;
+use crate::groups::{self, ListedGroup, PartitionLag};
+use crate::lag::{self, GroupPosition};
 use crate::log_dirs::{self, LogDirDescription};
 use crate::quorum::{self, Quorum};
 use crate::reassign::requests::{Moving, moving};
@@ -55,7 +56,7 @@ pub struct Facts {
     pub evidence: Evidence,
     /// Brokers that do not serve, with what follows from it.
     pub causes: Vec<Cause>,
-    /// Partitions without leader.
+    /// Partitions without a leader, or whose leader does not respond.
     pub offline: Vec<At>,
     /// Partitions with replicas out of sync, and which.
     pub under_replicated: Vec<(At, Vec<i32>)>,
@@ -98,6 +99,10 @@ pub struct Facts {
 /// # Errors
 /// [`crate::OpsError`] when no broker answers.
 pub async fn gather(cluster: &Cluster, look: Look) -> Result<Facts> {
+    Ok(gather_with_gaps(cluster, look).await?.0)
+}
+
+pub(super) async fn gather_with_gaps(cluster: &Cluster, look: Look) -> Result<(Facts, LagGaps)> {
     let begun = Instant::now();
     let evidence = Evidence::gather(cluster).await?;
     let first = cluster.metadata(Topics::All).await?;
@@ -130,12 +135,13 @@ pub async fn gather(cluster: &Cluster, look: Look) -> Result<Facts> {
     });
     let log_dirs: BTreeMap<i32, Vec<LogDirDescription>> =
         dirs.into_iter().filter_map(|(id, d)| Some((id, d.ok()?))).collect();
+    let (lags, gaps) = lags.ok().unzip();
     let mut facts = Facts {
         evidence,
         live: live.clone(),
         fenced: nodes.ok().map(|n| n.nodes.iter().filter(|node| node.fenced).map(|node| node.id).collect()),
         quorum,
-        lags: lags.ok(),
+        lags,
         held_back: held_back.ok(),
         now_ms: TimestampMs::now().0,
         request_ms,
@@ -163,7 +169,7 @@ pub async fn gather(cluster: &Cluster, look: Look) -> Result<Facts> {
     partitions(&last, min_isr.as_ref(), moving.as_ref().unwrap_or(&BTreeMap::new()), &mut facts);
     facts.moving = moving.map(|moving| moving.into_keys().collect());
     facts.causes = causes(&facts, &last);
-    Ok(facts)
+    Ok((facts, gaps.unwrap_or_default()))
 }
 
 /// Looks at all ISRs again and again until the time is over: one that shrinks and grows again is the same at the end. The
@@ -211,15 +217,18 @@ fn partitions(
     facts: &mut Facts,
 ) {
     facts.under_min_isr = min_isr.map(|_| Vec::new());
+    // Without a controller, the metadata goes on listing dead brokers as leaders and in-sync replicas.
+    let silent: BTreeSet<i32> = facts.evidence.silent().collect();
     for topic in metadata.topics.values() {
         for p in &topic.partitions {
+            let isr: Vec<i32> = p.isr.iter().copied().filter(|id| !silent.contains(id)).collect();
             let at = (topic.name.clone(), p.index);
-            if p.leader < 0 {
+            if p.leader < 0 || silent.contains(&p.leader) {
                 facts.offline.push(at.clone());
             }
             let wanted = min_isr.and_then(|all| all.get(&topic.name)).copied().unwrap_or(1);
             let wanted = in_sync::needed(wanted, p.replicas.len());
-            if let Some(under) = facts.under_min_isr.as_mut().filter(|_| p.isr.len() < wanted) {
+            if let Some(under) = facts.under_min_isr.as_mut().filter(|_| isr.len() < wanted) {
                 under.push(at.clone());
             }
             if let Some(first) = p.replicas.first().filter(|first| p.leader >= 0 && p.isr.contains(first)) {
@@ -228,7 +237,7 @@ fn partitions(
                 *lost += usize::from(p.leader != *first);
             }
             let made = moving.get(&at).map_or(&[][..], |moving| &moving.adding);
-            let out = in_sync::out_of_sync(&p.replicas, &p.isr, (p.leader >= 0).then_some(p.leader), made);
+            let out = in_sync::out_of_sync(&p.replicas, &isr, (p.leader >= 0).then_some(p.leader), made);
             if !out.is_empty() {
                 facts.under_replicated.push((at, out));
             }
@@ -310,13 +319,16 @@ async fn probe(cluster: &Cluster, brokers: &[i32], sample: Duration) -> BTreeMap
 }
 
 /// How far all groups are behind: what they committed, and one look at the ends of all that they read.
-pub(super) async fn lags(cluster: &Cluster) -> Result<Vec<GroupLag>> {
-    let (listed, _) = groups::list(cluster, &[], &[]).await?;
+pub(super) async fn lags(cluster: &Cluster) -> Result<(Vec<GroupLag>, LagGaps)> {
+    let (listed, silent) = groups::list(cluster, &[], &[]).await?;
+    let has_unlisted = !silent.is_empty() || lag::missing_coordinators(cluster).await?.is_some();
+    let mut gaps = LagGaps { has_unlisted, ..LagGaps::default() };
     let (sharing, others): (Vec<ListedGroup>, Vec<ListedGroup>) =
         listed.into_iter().partition(|group| group.kind.eq_ignore_ascii_case("share"));
     let readers = others.into_iter().filter(|g| matches!(g.protocol_type.as_str(), "consumer" | "streams" | ""));
     let mut by_coordinator: BTreeMap<i32, Vec<String>> = BTreeMap::new();
     readers.for_each(|group| by_coordinator.entry(group.coordinator).or_default().push(group.group));
+    gaps.incomplete.extend(by_coordinator.values().flatten().cloned());
     let mut asked = JoinSet::new();
     for (coordinator, names) in by_coordinator {
         for names in names.chunks(GROUPS_AT_ONCE) {
@@ -329,6 +341,18 @@ pub(super) async fn lags(cluster: &Cluster) -> Result<Vec<GroupLag>> {
         // Of a coordinator that is gone meanwhile, others tell.
         for (group, offsets) in answer.ok().and_then(Result::ok).unwrap_or_default() {
             // A group that is gone meanwhile is behind on nothing.
+            let is_complete = match &offsets {
+                Ok(offsets) => {
+                    offsets.values().all(|offset| offset.as_ref().err().is_none_or(|code| is_deleted(*code)))
+                }
+                Err(error) => error.code() == Some(ErrorCode::GroupIdNotFound),
+            };
+            if is_complete {
+                gaps.incomplete.remove(&group);
+            }
+            if offsets.as_ref().is_ok_and(BTreeMap::is_empty) {
+                gaps.uncommitted.push(group.clone());
+            }
             let known = offsets.into_iter().flatten().filter_map(|(at, c)| Some((at, c.ok()?.offset)));
             committed.push((group, known.filter(|(_, offset)| *offset >= 0).collect()));
         }
@@ -337,7 +361,11 @@ pub(super) async fn lags(cluster: &Cluster) -> Result<Vec<GroupLag>> {
     let mut shared: BTreeMap<(String, String), u64> = BTreeMap::new();
     for ListedGroup { group, .. } in sharing {
         let mut starts = BTreeMap::new();
-        for row in groups::share::start_offsets(cluster, &group).await.unwrap_or_default() {
+        let rows = groups::share::start_offsets(cluster, &group).await;
+        if !rows.as_ref().is_ok_and(|rows| rows.iter().all(|row| row.error.is_none_or(is_deleted))) {
+            gaps.incomplete.insert(group.clone());
+        }
+        for row in rows.unwrap_or_default() {
             match (row.lag, row.start) {
                 (Some(lag), _) => *shared.entry((group.clone(), row.topic)).or_default() += lag.unsigned_abs(),
                 (None, Some(start)) => drop(starts.insert((row.topic, row.partition), start)),
@@ -357,18 +385,63 @@ pub(super) async fn lags(cluster: &Cluster) -> Result<Vec<GroupLag>> {
     };
     let mut lags: Vec<GroupLag> =
         shared.into_iter().map(|((group, topic), lag)| GroupLag { group, topic, lag, is_past_end: false }).collect();
-    for (group, offsets) in committed {
-        let mut by_topic: BTreeMap<String, (u64, bool)> = BTreeMap::new();
-        for (at, offset) in offsets {
-            if let (Some(Ok(start)), Some(Ok(end))) = (starts.get(&at), ends.get(&at)) {
-                let standing = GroupPosition { committed: Some(offset), start: start.offset, end: end.offset };
-                let (lag, is_past_end) = by_topic.entry(at.0).or_default();
-                *lag += standing.lag().unsigned_abs();
-                *is_past_end |= standing.is_past_end();
-            }
+    let (mut readers, mut rows) = (Vec::new(), Vec::new());
+    for (group, offsets) in &committed {
+        for (at, &offset) in offsets {
+            let (Some(Ok(start)), Some(Ok(end))) = (starts.get(at), ends.get(at)) else {
+                if !matches!(ends.get(at), Some(Err(code)) if is_deleted(*code)) {
+                    gaps.incomplete.insert(group.clone());
+                }
+                continue;
+            };
+            let position = GroupPosition { committed: Some(offset), start: start.offset, end: end.offset };
+            readers.push(group);
+            rows.push(PartitionLag {
+                topic: at.0.clone(),
+                partition: at.1,
+                committed: position.committed,
+                leader_epoch: None,
+                start: Some(position.start),
+                end: Some(position.end),
+                lag: Some(position.lag()),
+                member: None,
+                error: None,
+            });
         }
-        let of_topic = |(topic, (lag, is_past_end))| GroupLag { group: group.clone(), topic, lag, is_past_end };
-        lags.extend(by_topic.into_iter().map(of_topic));
     }
-    Ok(lags)
+    lag::discount_markers(cluster, &mut rows).await;
+    let mut by_topic: BTreeMap<(&String, &String), (u64, bool)> = BTreeMap::new();
+    for (group, row) in readers.into_iter().zip(&rows) {
+        let (lag, is_past_end) = by_topic.entry((group, &row.topic)).or_default();
+        *lag += row.lag.unwrap_or(0).unsigned_abs();
+        *is_past_end |= row.standing().is_some_and(|position| position.is_past_end());
+    }
+    for ((group, topic), (lag, is_past_end)) in by_topic {
+        lags.push(GroupLag { group: group.clone(), topic: topic.clone(), lag, is_past_end });
+    }
+    Ok((lags, gaps))
+}
+
+const fn is_deleted(code: ErrorCode) -> bool {
+    matches!(code, ErrorCode::UnknownTopicOrPartition | ErrorCode::UnknownTopicId)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::evidence::Missing;
+    use logbus_client::scripted;
+
+    #[tokio::test]
+    async fn a_partition_whose_leader_does_not_respond_is_offline() {
+        let topics = [scripted::topic("t", &[scripted::NODE, 2, -1])];
+        let script = move |request: &scripted::Asked| {
+            (request.key == logbus_wire::api::ApiKey::Metadata).then(|| request.metadata(&topics)).flatten()
+        };
+        let metadata = scripted::cluster(script).await.metadata(Topics::All).await.unwrap();
+        let missing = vec![Missing::Broker { id: 2, address: String::new(), why: String::new() }];
+        let mut facts = Facts { evidence: Evidence { controller: None, missing }, ..Facts::default() };
+        partitions(&metadata, None, &BTreeMap::new(), &mut facts);
+        assert_eq!(facts.offline, [("t".to_owned(), 1), ("t".to_owned(), 2)]);
+    }
 }

@@ -7,7 +7,7 @@ use crate::causes::Cause;
 use crate::evidence::Missing;
 use crate::transactions::HeldBack;
 use logbus_client::At;
-use logbus_model::SortRows as _;
+use logbus_model::{SortRows as _, SuggestedCommand};
 
 /// Things named in a detail before the rest is only counted.
 const NAMED: usize = 5;
@@ -65,7 +65,7 @@ fn answers(facts: &Facts) -> Check {
     let silent: BTreeSet<i32> = facts.evidence.silent().collect();
     let causes = facts.causes.iter().filter(|cause| silent.contains(&cause.broker));
     let detail = causes.map(ToString::to_string).collect::<Vec<_>>().join("; ");
-    let next = silent.first().map_or_else(String::new, |id| format!("logbus brokers describe {id}"));
+    let next = silent.first().map_or_else(String::new, |id| SuggestedCommand::new("brokers describe").arg(id).into());
     count("brokers that do not answer", silent.len(), 0, detail).next(next)
 }
 
@@ -185,7 +185,7 @@ fn uncleanable(facts: &Facts) -> Option<Check> {
     let replicas = dirs.flat_map(|(id, dir)| dir.replicas.iter().map(move |replica| (id, dir, replica)));
     let found: Vec<_> = replicas.filter(|(.., replica)| replica.is_uncleanable).collect();
     let (_, dir, first) = found.first()?;
-    let next = format!("logbus dump-log {}/{}-{}", dir.path, first.topic, first.partition);
+    let next = SuggestedCommand::new("dump-log").arg(format!("{}/{}-{}", dir.path, first.topic, first.partition));
     let names = found.iter().map(|(id, _, replica)| format!("{}-{} of broker {id}", replica.topic, replica.partition));
     Some(mild(count("replicas not compacted", found.len(), 0, listed(names))).next(next))
 }
@@ -197,14 +197,14 @@ fn disk(facts: &Facts, limits: &Limits) -> Check {
     match used.max_by(|a, b| a.0.total_cmp(&b.0)) {
         Some((percent, id, path)) => {
             above(NAME, percent, limits.disk_percent, Unit::Percent, format!("broker {id}, {path}"))
-                .next(format!("logbus brokers log-dirs {id}"))
+                .next(SuggestedCommand::new("brokers log-dirs").arg(id))
         }
         None => unknown(NAME, limits.disk_percent, Unit::Percent, "no broker tells the size of its disks"),
     }
 }
 
 fn lag(facts: &Facts, limits: &Limits) -> Check {
-    const NAME: &str = "consumer lag";
+    const NAME: &str = super::consumers::LAG_CHECK;
     let Some(lags) = &facts.lags else {
         return unknown(NAME, limits.lag as f64, Unit::Count, "no broker tells its groups");
     };
@@ -231,7 +231,7 @@ fn lag(facts: &Facts, limits: &Limits) -> Check {
     }
     let mut check = above(NAME, worst.lag as f64, limits.lag as f64, Unit::Count, detail);
     check.level = level(worst);
-    check.next(format!("logbus lag {}", worst.group))
+    check.next(SuggestedCommand::new("lag").arg(&worst.group))
 }
 
 /// Partitions whose readers wait for a transaction for longer than most take.
@@ -267,7 +267,7 @@ fn requests(facts: &Facts, limits: &Limits) -> Check {
     match worst.max_by(|a, b| a.0.total_cmp(&b.0)) {
         Some((ms, id, n)) => {
             above(NAME, ms, limits.p99_ms, Unit::Ms, format!("broker {id}, of {n} requests from here"))
-                .next(format!("logbus brokers describe {id}"))
+                .next(SuggestedCommand::new("brokers describe").arg(id))
         }
         None => unknown(NAME, limits.p99_ms, Unit::Ms, "no broker was asked"),
     }

@@ -4,6 +4,7 @@
 //! the rule for when one ends too soon.
 
 pub mod certificates;
+mod consumers;
 mod facts;
 mod judge;
 
@@ -129,8 +130,14 @@ pub struct Check {
 /// # Errors
 /// [`crate::OpsError`] when the cluster cannot be asked at all; what it does not tell is a check of level unknown.
 pub async fn check(cluster: &Cluster, look: Look, limits: &Limits) -> Result<Vec<Check>> {
-    let facts = gather(cluster, look).await?;
+    let (facts, gaps) = facts::gather_with_gaps(cluster, look).await?;
     let mut checks = judge(&facts, limits);
+    if let Some(lag) = checks.iter_mut().find(|check| check.check == consumers::LAG_CHECK) {
+        consumers::qualify_lag(lag, &gaps);
+    }
+    if !look.sample.is_zero() {
+        checks.extend(consumers::rebalancing(cluster, facts.lags.as_deref().unwrap_or_default(), &gaps, limits).await);
+    }
     checks.sort_rows_by_key(|check| check.level);
     Ok(checks)
 }

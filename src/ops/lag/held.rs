@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use super::{JudgedPartition, Verdict};
+use super::{Activity, JudgedPartition, Verdict};
 use crate::groups::PartitionLag;
 use crate::transactions::{self, HeldBack};
 use logbus_client::{At, Cluster};
@@ -29,10 +29,12 @@ impl HeldBack {
 
 impl JudgedPartition {
     /// Tells a group that waits for a transaction from one that does not read.
-    pub(super) fn explain(&mut self, held: &BTreeMap<At, HeldBack>) {
-        if self.verdict.is_standstill()
+    ///
+    /// `resumes_at` is the offset of its first unread record.
+    pub(super) fn explain(&mut self, held: &BTreeMap<At, HeldBack>, resumes_at: Option<i64>, activity: &Activity) {
+        if self.verdict.may_be_held_back(activity)
             && let Some(held) = held.get(&(self.topic.clone(), self.partition))
-            && let Some(whose) = held.keeps(self.committed)
+            && let Some(whose) = held.keeps(resumes_at.or(self.committed))
         {
             self.verdict = Verdict::HeldBack { whose };
         }

@@ -1,19 +1,28 @@
 //! Lag that means something: records, seconds, rates, the time to drain, and a verdict with its reason.
 
+mod commit_log;
 mod held;
+mod history;
 mod position;
+mod sample;
+mod standstill;
+mod unread;
 mod verdict;
 mod waiting;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::ops::Deref;
 use std::time::{Duration, Instant};
 
 use serde::Serialize;
 
 pub use held::held_back;
+pub use history::{Activity, Commits, RebalanceLoop};
 pub use position::GroupPosition;
-pub use verdict::{Facts, Reader, Verdict, Watched, judge};
+pub use sample::activities;
+pub(crate) use sample::{missing_coordinators, rebalance_loops};
+pub(crate) use unread::discount_markers;
+pub use verdict::{Facts, Reader, Verdict, Watched, judge, judge_with};
 
 use crate::groups::{self, DescribedGroup, ListedGroup, PartitionLag};
 use crate::transactions::HeldBack;
@@ -21,8 +30,10 @@ use crate::{OpsError, Result};
 use logbus_client::{At, Cluster, Isolation, OffsetAt};
 use logbus_model::{SortRows as _, TimestampMs};
 
-pub use waiting::{Next, since as waiting_since};
+pub use waiting::{Next, Unread, first_unread, since as waiting_since};
 
+/// A timestamp further ahead than this is not clock skew, and says nothing about how long its record has waited.
+const MAX_CLOCK_SKEW_MS: i64 = 10_000;
 /// How far back the rate of arrival is measured.
 const ARRIVAL_WINDOW: Duration = Duration::from_secs(60);
 
@@ -37,7 +48,8 @@ pub struct TopicLag {
     pub state: String,
     /// Its members.
     pub members: usize,
-    /// Records not read yet, with those of partitions where nothing was ever committed; `None` when no partition tells.
+    /// Records not read yet, with those of partitions where nothing was ever committed; `None` when the lag of a
+    /// partition is unknown. [`TopicLag::min_unread`] gives a lower bound then.
     pub lag: Option<i64>,
     /// How long the oldest record that was not read has been waiting, in milliseconds.
     pub lag_ms: Option<i64>,
@@ -45,7 +57,7 @@ pub struct TopicLag {
     pub deleted_unread: i64,
     /// Records that arrive a second, over the last minute.
     pub in_rate: Option<f64>,
-    /// Records read a second, over the sample.
+    /// Records read a second, over the sample, or over the latest commits if the sample is too short.
     pub out_rate: Option<f64>,
     /// Seconds until nothing waits, at these rates.
     pub drains_in_s: Option<f64>,
@@ -68,13 +80,40 @@ impl TopicLag {
         let mut text = match (&self.verdict, places) {
             // Beside the rate at which it reads the others, "commits nothing" would be a contradiction.
             (Verdict::Stalled, Some(places)) => format!("stalled: commits nothing in {places}"),
+            (Verdict::Stalled, None) if self.members == 0 => "stalled: commits the same offset".to_owned(),
             (verdict, Some(places)) => format!("{verdict} ({places})"),
             (verdict, None) => verdict.to_string(),
         };
+        let unknown = self.unknown_partitions();
+        if unknown > 0 && !matches!(self.verdict, Verdict::Untold { .. }) {
+            text.push_str(&format!("; lag unknown in {unknown} of {} partitions", self.partitions.len()));
+        }
+        if self.lag > Some(0) && self.min_unread() == 0 {
+            text.push_str("; only markers or aborted records are left");
+        }
+        if self.verdict.is_standstill() || self.verdict == Verdict::NoCommits {
+            if history::is_rebalancing(&self.state) {
+                text.push_str("; rebalancing now");
+            } else if self.members == 0 && self.verdict != Verdict::Stalled {
+                text.push_str("; no members");
+            }
+        }
         if self.deleted_unread > 0 {
             text.push_str(&format!("; {} records were deleted unread", verdict::grouped(self.deleted_unread)));
         }
         text
+    }
+
+    /// Returns the number of partitions whose lag is unknown, for example because they have no leader.
+    pub fn unknown_partitions(&self) -> usize {
+        self.partitions.iter().filter(|p| p.is_unknown()).count()
+    }
+
+    /// Returns the lag without the partitions whose lag is unknown, and without those in which only transaction markers
+    /// and aborted records are left.
+    pub fn min_unread(&self) -> i64 {
+        let has_records = |p: &&JudgedPartition| p.lag_ms != Some(0) || p.waiting_since_ms.is_some();
+        self.partitions.iter().filter(has_records).filter_map(|p| p.lag).sum()
     }
 
     /// Whether the group stands past the end of a partition, so that its lag says little.
@@ -125,6 +164,19 @@ const SAMPLE_IN_TROUBLE: Duration = Duration::from_secs(1);
 /// # Errors
 /// [`OpsError`] when the cluster cannot be asked. What one group, coordinator or partition does not tell hides no other.
 pub async fn lag(cluster: &Cluster, only: Option<&[String]>, sample: Duration) -> Result<Lags> {
+    measure(cluster, only, sample, true).await
+}
+
+/// Returns the current lag of some groups without reading the offsets topic. This is cheap enough for every metrics
+/// scrape, but leaves most verdicts unknown.
+///
+/// # Errors
+/// As [`lag`].
+pub async fn current_lag(cluster: &Cluster, groups: &[String]) -> Result<Lags> {
+    measure(cluster, Some(groups), Duration::ZERO, false).await
+}
+
+async fn measure(cluster: &Cluster, only: Option<&[String]>, sample: Duration, with_history: bool) -> Result<Lags> {
     let mut untold = Vec::new();
     let described = match only {
         None => {
@@ -133,6 +185,7 @@ pub async fn lag(cluster: &Cluster, only: Option<&[String]>, sample: Duration) -
                 let subject = format!("groups of broker {id}");
                 (subject.clone(), why.about(subject))
             }));
+            untold.extend(missing_coordinators(cluster).await?);
             let is_reader = |g: &ListedGroup| matches!(g.protocol_type.as_str(), "consumer" | "share" | "streams" | "");
             let readers: Vec<ListedGroup> = listed.into_iter().filter(is_reader).collect();
             groups::describe_listed(cluster, &readers).await?
@@ -154,10 +207,11 @@ pub async fn lag(cluster: &Cluster, only: Option<&[String]>, sample: Duration) -
     };
     let is_whole = untold.is_empty() && before.iter().all(tells_all);
     let sample = if is_whole { sample } else { sample.min(SAMPLE_IN_TROUBLE) };
+    let mut histories = HashMap::new();
     let (read, after) = if sample.is_zero() || groups.is_empty() {
         (None, before)
     } else {
-        tokio::time::sleep(sample.saturating_sub(at.elapsed())).await;
+        histories = sample::poll_members(cluster, &mut groups, at, sample).await;
         let seconds = at.elapsed().as_secs_f64();
         let after = groups::offsets_of(cluster, &groups).await?;
         (Some((before, seconds)), after)
@@ -169,17 +223,26 @@ pub async fn lag(cluster: &Cluster, only: Option<&[String]>, sample: Duration) -
             Vec::new()
         }));
     }
+    if with_history {
+        histories.extend(sample::read_histories(cluster, &groups, &standing).await);
+    }
+    let history_ms = TimestampMs::now().0;
+    for (group, rows) in groups.iter().zip(&mut standing).filter(|(_, rows)| rows.is_empty()) {
+        let Some(history) = histories.get(&group.group) else { continue };
+        let is_active = !group.members.is_empty() || history.rebalance_loop(history_ms).is_some();
+        if is_active && !group.is_share() && untold.iter().all(|(failed, _)| *failed != subject(&group.group)) {
+            *rows = group.uncommitted_offsets(cluster, history.topics()).await?;
+        }
+    }
     let all: Vec<&PartitionLag> = standing.iter().flatten().collect();
-    let (waiting, arrival, held) = tokio::join!(
-        waiting::since(cluster, &standing),
-        arrival(cluster, &all),
-        held_back(cluster, all.iter().copied())
-    );
+    let (waiting, arrival, held) =
+        tokio::join!(first_unread(cluster, &standing), arrival(cluster, &all), held_back(cluster, all.iter().copied()));
     let time_ms = TimestampMs::now().0;
     let mut rows = Vec::new();
     for (at, (group, partitions)) in groups.iter().zip(&standing).enumerate() {
         let old = read.as_ref().and_then(|(before, seconds)| Some((before[at].as_ref().ok()?.as_slice(), *seconds)));
-        let now = Now { waiting: &waiting[at], arrival: &arrival, held: &held, time_ms };
+        let activities = histories.remove(&group.group).unwrap_or_default().activities(group, partitions, history_ms);
+        let now = Now { waiting: &waiting[at], activities: &activities, arrival: &arrival, held: &held, time_ms };
         rows.extend(by_topic(group, partitions, old, &now));
     }
     Ok(Lags { rows, untold })
@@ -192,7 +255,9 @@ fn subject(group: &str) -> String {
 /// What the cluster says of partitions beside their ends.
 struct Now<'a> {
     /// By topic and partition, what a group reads next.
-    waiting: &'a BTreeMap<At, Next>,
+    waiting: &'a BTreeMap<At, Unread>,
+    /// The evidence for each of the group's partitions, in their order.
+    activities: &'a [Activity],
     /// By topic and partition, records that arrive a second.
     arrival: &'a BTreeMap<At, f64>,
     /// Partitions in which a transaction is open.
@@ -211,14 +276,15 @@ fn by_topic(
     let owned: BTreeSet<&At> = group.members.iter().flat_map(|member| &member.assignment).collect();
     // While partitions are shared out, any member may get any.
     let is_settled = group.state == "Stable";
+    let is_plausible = |written: &i64| *written <= now.time_ms + MAX_CLOCK_SKEW_MS;
     let facts = |p: &PartitionLag| {
         let at = (p.topic.clone(), p.partition);
-        let next = now.waiting.get(&at);
+        let next = now.waiting.get(&at).and_then(|unread| unread.next);
         Facts {
             standing: p.standing(),
-            counted: if next == Some(&Next::Nothing) { Some(0) } else { p.lag },
+            counted: if next == Some(Next::Nothing) { Some(0) } else { p.lag },
             is_read: !group.members.is_empty() && (!is_settled || owned.contains(&at)),
-            waits_ms: next.and_then(|next| next.written()).map(|since| lag_ms(since, now.time_ms)),
+            waits_ms: next.and_then(Next::written).filter(is_plausible).map(|since| lag_ms(since, now.time_ms)),
             in_rate: now.arrival.get(&at).copied(),
             watched: old.and_then(|(before, seconds)| {
                 let before = find(before, p)?;
@@ -226,12 +292,12 @@ fn by_topic(
             }),
         }
     };
-    let known: Vec<(&PartitionLag, Facts)> = partitions.iter().map(|p| (p, facts(p))).collect();
+    let known: Vec<_> = partitions.iter().zip(now.activities).map(|(p, activity)| (p, facts(p), activity)).collect();
     let mut readers: BTreeMap<Option<usize>, Reader> = BTreeMap::new();
-    known.iter().for_each(|(p, facts)| readers.entry(p.member).or_default().add(facts));
+    known.iter().for_each(|(p, facts, activity)| readers.entry(p.member).or_default().add_with(facts, activity));
     // Rows come by topic and partition.
-    let topics = known.chunk_by(|(a, _), (b, _)| a.topic == b.topic);
-    topics.map(|topic| row(group, topic, &readers, old.map(|(_, seconds)| seconds), now)).collect()
+    let topics = known.chunk_by(|(a, ..), (b, ..)| a.topic == b.topic);
+    topics.map(|topic| row(group, topic, &readers, old.is_some(), now)).collect()
 }
 
 /// For how long a record that was written at `since` has been waiting.
@@ -241,28 +307,34 @@ pub fn lag_ms(since: i64, now: i64) -> i64 {
 
 fn row(
     group: &DescribedGroup,
-    partitions: &[(&PartitionLag, Facts)],
+    partitions: &[(&PartitionLag, Facts, &Activity)],
     readers: &BTreeMap<Option<usize>, Reader>,
-    seconds: Option<f64>,
+    is_sampled: bool,
     now: &Now<'_>,
 ) -> TopicLag {
-    let judged = |(p, facts): &(&PartitionLag, Facts)| {
+    let judged = |(p, facts, activity): &(&PartitionLag, Facts, &Activity)| {
+        let unread = now.waiting.get(&(p.topic.clone(), p.partition));
+        let waiting_since_ms = unread.and_then(|unread| unread.next?.written());
+        let waits_ms = waiting_since_ms.map(|since| lag_ms(since, now.time_ms));
         let (verdict, drains_in_s) = match p.reason() {
             Some(reason) => (Verdict::Untold { reason }, None),
-            None => judge(facts, &readers.get(&p.member).copied().unwrap_or_default()),
+            None => judge_with(facts, &readers.get(&p.member).copied().unwrap_or_default(), activity),
         };
         let mut judged = JudgedPartition {
             standing: (*p).clone(),
-            lag_ms: if facts.counted == Some(0) { Some(0) } else { facts.waits_ms },
-            waiting_since_ms: now.waiting.get(&(p.topic.clone(), p.partition)).and_then(|next| next.written()),
+            lag_ms: if facts.counted == Some(0) { Some(0) } else { waits_ms },
+            waiting_since_ms,
             deleted_unread: p.standing().map_or(0, |standing| standing.deleted_unread()),
             verdict,
         };
-        judged.explain(now.held);
+        judged.explain(now.held, unread.map(|unread| unread.offset), activity);
         (judged, drains_in_s)
     };
-    let read: i64 = partitions.iter().filter_map(|(_, facts)| Some(facts.watched?.moved.max(0))).sum();
-    let in_rate = partitions.iter().filter_map(|(_, facts)| facts.in_rate).reduce(|a, b| a + b);
+    // A sum over some of the partitions would understate each figure just when it matters most.
+    let is_complete = partitions.iter().all(|(p, ..)| !p.is_unknown());
+    let out_rates = partitions.iter().filter_map(|(_, facts, activity)| verdict::out_rate(facts, activity));
+    let out_rate = out_rates.fold(0.0, |a, b| a + b);
+    let in_rate = partitions.iter().filter_map(|(_, facts, _)| facts.in_rate).reduce(|a, b| a + b);
     let (partitions, drains): (Vec<JudgedPartition>, Vec<Option<f64>>) = partitions.iter().map(judged).unzip();
     let (verdict, worst) = worst(&partitions);
     TopicLag {
@@ -270,11 +342,11 @@ fn row(
         topic: partitions[0].topic.clone(),
         state: group.state.clone(),
         members: group.members.len(),
-        lag: partitions.iter().filter_map(|p| p.lag).reduce(|a, b| a + b),
-        lag_ms: partitions.iter().filter_map(|p| p.lag_ms).max(),
+        lag: partitions.iter().filter_map(|p| p.lag).reduce(|a, b| a + b).filter(|_| is_complete),
+        lag_ms: partitions.iter().filter_map(|p| p.lag_ms).max().filter(|_| is_complete),
         deleted_unread: partitions.iter().map(|p| p.deleted_unread).sum(),
-        in_rate,
-        out_rate: seconds.map(|seconds| read as f64 / seconds),
+        in_rate: in_rate.filter(|_| is_complete),
+        out_rate: (is_sampled && is_complete).then_some(out_rate),
         // It is done when its last partition is.
         drains_in_s: drains.into_iter().flatten().reduce(f64::max).filter(|_| verdict.is_ok()),
         verdict,
@@ -319,133 +391,4 @@ async fn arrival(cluster: &Cluster, rows: &[&PartitionLag]) -> BTreeMap<At, f64>
 }
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::groups::Member;
-    use crate::transactions::Producer;
-
-    /// A partition with 1000 records, of which so many are read.
-    fn standing(partition: i32, committed: i64) -> PartitionLag {
-        PartitionLag {
-            topic: "t".into(),
-            partition,
-            committed: Some(committed),
-            leader_epoch: None,
-            start: Some(0),
-            end: Some(1_000),
-            lag: Some(1_000 - committed),
-            member: Some(0),
-            error: None,
-        }
-    }
-
-    fn group(partitions: i32) -> DescribedGroup {
-        let member = Member {
-            id: "m".into(),
-            instance_id: None,
-            client_id: String::new(),
-            host: String::new(),
-            subscribed: Vec::new(),
-            assignment: (0..partitions).map(|p| ("t".to_owned(), p)).collect(),
-            target: Vec::new(),
-            epoch: None,
-            upgraded: None,
-        };
-        DescribedGroup {
-            group: "g".into(),
-            kind: "Classic",
-            state: "Stable".into(),
-            protocol_type: "consumer".into(),
-            assignor: String::new(),
-            coordinator: 1,
-            coordinator_address: String::new(),
-            group_epoch: None,
-            assignment_epoch: None,
-            members: vec![member],
-        }
-    }
-
-    fn judged(before: &[PartitionLag], after: &[PartitionLag]) -> TopicLag {
-        judged_beside(&BTreeMap::new(), before, after)
-    }
-
-    fn judged_beside(held: &BTreeMap<At, HeldBack>, before: &[PartitionLag], after: &[PartitionLag]) -> TopicLag {
-        let (waiting, arrival) = (BTreeMap::new(), BTreeMap::new());
-        let now = Now { waiting: &waiting, arrival: &arrival, held, time_ms: 0 };
-        by_topic(&group(24), after, Some((before, 10.0)), &now).remove(0)
-    }
-
-    #[test]
-    fn one_stuck_partition_of_many_is_seen_and_named() {
-        let mut before: Vec<_> = (0..24).map(|p| standing(p, 1_000)).collect();
-        let mut after = before.clone();
-        (before[7], after[7]) = (standing(7, 100), standing(7, 100));
-        let told = judged(&before, &after);
-        assert_eq!(told.reason(), "stalled: commits nothing in t-7");
-        assert_eq!((told.drains_in_s, told.worst.as_slice()), (None, &[7][..]));
-        after[9] = standing(9, 40);
-        assert_eq!(judged(&before, &after).reason(), "rewound: went back by 960 records (t-9)");
-    }
-
-    #[test]
-    fn who_works_off_one_partition_after_the_other_is_not_called_stalled() {
-        let before: Vec<_> = (0..24).map(|p| standing(p, 100)).collect();
-        let mut after = before.clone();
-        after[3] = standing(3, 900);
-        let told = judged(&before, &after);
-        assert_eq!((told.out_rate, &told.verdict), (Some(80.0), &Verdict::OthersFirst { seconds: 10 }));
-    }
-
-    #[test]
-    fn who_waits_for_a_transaction_to_end_is_not_called_stalled() {
-        let held = HeldBack {
-            topic: "t".into(),
-            partition: 3,
-            stable_offset: 400,
-            end_offset: 1_000,
-            producer: Some(Producer {
-                producer_id: 7,
-                producer_epoch: 0,
-                coordinator_epoch: 0,
-                last_sequence: 0,
-                last_timestamp_ms: 0,
-                transaction_start: Some(400),
-            }),
-            transaction: None,
-        };
-        let beside = |committed| {
-            let same: Vec<_> = (0..4).map(|p| standing(p, if p == 3 { committed } else { 1_000 })).collect();
-            judged_beside(&BTreeMap::from([(("t".to_owned(), 3), held.clone())]), &same, &same).reason()
-        };
-        assert_eq!(beside(400), "held back: waits for a transaction of producer 7 that hangs (t-3)");
-        assert_eq!(beside(399), "stalled: commits nothing in t-3", "there is one more that it may read");
-    }
-
-    #[test]
-    fn records_that_nobody_committed_or_that_are_gone_are_told() {
-        let mut now = vec![standing(0, 1_000), PartitionLag { committed: None, lag: Some(1_000), ..standing(1, 0) }];
-        let told = judged(&now, &now);
-        assert_eq!((told.lag, told.reason().as_str()), (Some(1_000), "no offset committed (t-1)"));
-        now[1] = PartitionLag { committed: Some(10), start: Some(1_000), lag: Some(0), ..standing(1, 10) };
-        let told = judged(&now, &now);
-        assert_eq!((told.lag, told.reason().as_str()), (Some(0), "ok; 990 records were deleted unread"));
-        now[1] = PartitionLag { committed: Some(5_000), lag: Some(1_000), ..standing(1, 0) };
-        let told = judged(&now, &now);
-        assert_eq!((told.is_past_end(), told.verdict.is_ok()), (true, false), "{}", told.reason());
-    }
-
-    #[test]
-    fn what_is_so_of_all_partitions_names_none() {
-        let same: Vec<_> = (0..24).map(|p| standing(p, 100)).collect();
-        assert_eq!(judged(&same, &same).reason(), "stalled: has members, commits nothing");
-        let mut dark = same.clone();
-        dark[3] = PartitionLag {
-            end: None,
-            lag: None,
-            error: Some(logbus_model::ErrorCode::LeaderNotAvailable),
-            ..standing(3, 5)
-        };
-        let done: Vec<_> = dark.iter().map(|p| PartitionLag { lag: p.lag.map(|_| 0), ..p.clone() }).collect();
-        assert_eq!(judged(&same, &done).reason(), "not known: no leader (t-3)");
-    }
-}
+mod tests;

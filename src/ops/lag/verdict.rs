@@ -3,14 +3,13 @@
 
 use serde::Serialize;
 
-use super::GroupPosition;
+use super::history::Activity;
+use super::{GroupPosition, standstill};
 
 /// How long a record may wait before anybody wonders: twice the default `auto.commit.interval.ms`.
-const TWO_COMMITS_MS: i64 = 10_000;
-/// Who commits nothing for less than the default `auto.commit.interval.ms` may just not have come to it.
+pub(super) const TWO_COMMITS_MS: i64 = 10_000;
+/// The default `auto.commit.interval.ms`. A shorter sample may catch one commit and mistake it for a high rate.
 const COMMIT_INTERVAL_S: f64 = 5.0;
-/// A consumer with much to catch up on takes its partitions in turn; by then each had its own.
-const TURN_S: f64 = 60.0;
 
 /// What is known of a group in a partition.
 #[derive(Clone, Copy, Debug, Default)]
@@ -46,6 +45,20 @@ impl Facts {
         self.counted.or_else(|| Some(self.standing?.lag()))
     }
 
+    /// Returns the records that arrived per second during the sample.
+    fn sampled_arrival_rate(&self) -> f64 {
+        let sample = self.watched.zip(self.lag());
+        sample.map_or(0.0, |(watched, lag)| (lag - watched.lag_before + watched.moved) as f64 / watched.seconds)
+    }
+
+    /// Returns the records that arrive per second. The average understates traffic that has only just started, so a
+    /// higher rate counts if both the sample and the age of the lag show it.
+    fn arrival_rate(&self) -> f64 {
+        let backlog = self.lag().zip(self.waits_ms).filter(|(_, ms)| *ms >= TWO_COMMITS_MS);
+        let accumulated = backlog.map_or(0.0, |(lag, ms)| lag as f64 * 1000.0 / ms as f64);
+        accumulated.min(self.sampled_arrival_rate()).max(self.in_rate.unwrap_or(0.0))
+    }
+
     /// What waits has come since the last commits, which is how a group that keeps up looks between two of them.
     fn is_recent(&self, lag: i64) -> bool {
         self.waits_ms.is_some_and(|ms| ms < TWO_COMMITS_MS) || lag as f64 <= arriving_in_two_commits(self.in_rate)
@@ -59,8 +72,8 @@ fn arriving_in_two_commits(in_rate: Option<f64>) -> f64 {
 /// What one reader did in all the partitions that it has, while they were watched.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Reader {
-    /// Records that it read.
-    moved: i64,
+    /// Records that it reads per second.
+    out_rate: f64,
     /// Records that arrive for it a second.
     in_rate: f64,
     /// Whether it works off what had gathered, so that some partitions may have to wait for their turn.
@@ -70,11 +83,26 @@ pub struct Reader {
 impl Reader {
     /// Adds one of its partitions.
     pub fn add(&mut self, facts: &Facts) {
-        self.in_rate += facts.in_rate.unwrap_or(0.0);
-        if let Some(Watched { moved: moved @ 1.., lag_before, .. }) = facts.watched {
-            self.moved += moved;
-            self.has_backlog |= lag_before as f64 > arriving_in_two_commits(facts.in_rate);
+        self.add_with(facts, &Activity::default());
+    }
+
+    /// Like [`Reader::add`], but also uses the recent commits for the partition.
+    pub fn add_with(&mut self, facts: &Facts, activity: &Activity) {
+        let rate = out_rate(facts, activity).unwrap_or(0.0);
+        self.in_rate += facts.arrival_rate();
+        if rate > 0.0 {
+            let lag = facts.watched.map(|watched| watched.lag_before).or_else(|| facts.lag()).unwrap_or(0);
+            self.out_rate += rate;
+            self.has_backlog |= !activity.keeps_up(facts) && lag as f64 > arriving_in_two_commits(facts.in_rate);
         }
+    }
+
+    pub(super) fn has_advanced(&self) -> bool {
+        self.out_rate > 0.0
+    }
+
+    pub(super) const fn has_backlog(&self) -> bool {
+        self.has_backlog
     }
 }
 
@@ -108,7 +136,7 @@ pub enum Verdict {
         /// Percent of what arrives that it reads.
         percent: u32,
     },
-    /// It has a lag and nobody reads.
+    /// It has a lag and no consumer: its members have left, or its next commit is overdue.
     Stopped,
     /// It has members and a lag, and committed nothing for longer than members take between two commits.
     Stalled,
@@ -129,6 +157,13 @@ pub enum Verdict {
         /// Where the log ends.
         end: i64,
     },
+    /// Rebalances keep it from catching up.
+    Rebalancing {
+        /// How often a member joined after one had left; 0 if a single rebalance does not complete.
+        rejoins: usize,
+        /// The time since the first of these rejoins.
+        seconds: u64,
+    },
 }
 
 impl Verdict {
@@ -139,7 +174,7 @@ impl Verdict {
 
     /// Whether the lag stays for as long as this does.
     pub const fn lasts(&self) -> bool {
-        matches!(self, Verdict::FallingBehind { .. } | Verdict::Stalled)
+        matches!(self, Verdict::FallingBehind { .. } | Verdict::Stalled | Verdict::Rebalancing { .. })
     }
 
     /// Whether it is behind and was not seen to read.
@@ -166,7 +201,7 @@ impl Verdict {
             Verdict::NoCommitSeen { .. } => 5,
             Verdict::FallingBehind { .. } => 6,
             Verdict::Stopped => 7,
-            Verdict::Stalled => 8,
+            Verdict::Stalled | Verdict::Rebalancing { .. } => 8,
             Verdict::HeldBack { .. } => 9,
             Verdict::Rewound { .. } => 10,
             Verdict::PastEnd { .. } => 11,
@@ -178,16 +213,21 @@ impl std::fmt::Display for Verdict {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         match self {
             Verdict::Ok => f.write_str("ok"),
-            Verdict::NotKnownYet => f.write_str("not known yet: one look does not tell whether it is read"),
+            Verdict::NotKnownYet => f.write_str("not known yet: the sample is too short"),
             Verdict::OthersFirst { seconds } => {
                 write!(f, "not known yet: no commit within {seconds}s, its reader was at other partitions")
             }
             Verdict::Untold { reason } => write!(f, "not known: {reason}"),
             Verdict::NoCommits => f.write_str("no offset committed"),
-            Verdict::NoCommitSeen { seconds } => write!(f, "no commit within {seconds}s: try --sample 6s"),
+            Verdict::NoCommitSeen { seconds } => write!(f, "not known yet: no commit within {seconds}s"),
             Verdict::FallingBehind { percent } => write!(f, "falling behind: consumes {percent} % of what arrives"),
             Verdict::Stopped => f.write_str("stopped: nobody reads"),
             Verdict::Stalled => f.write_str("stalled: has members, commits nothing"),
+            Verdict::Rebalancing { rejoins: 0, .. } => f.write_str("rebalancing: commits nothing meanwhile"),
+            Verdict::Rebalancing { rejoins, seconds } => {
+                let time = humantime::format_duration(std::time::Duration::from_secs(*seconds)).to_string();
+                write!(f, "rebalancing: members rejoined {rejoins} times in {}", time.replace(' ', ""))
+            }
             Verdict::HeldBack { whose } => write!(f, "held back: waits for {whose}"),
             Verdict::Rewound { records } => write!(f, "rewound: went back by {records} records"),
             Verdict::PastEnd { committed, end } => {
@@ -209,6 +249,27 @@ pub(super) fn grouped(n: i64) -> String {
 
 /// Judges, and gives the seconds until nothing waits where that can be said. `reader` is who has the partition.
 pub fn judge(facts: &Facts, reader: &Reader) -> (Verdict, Option<f64>) {
+    judge_with(facts, reader, &Activity::default())
+}
+
+/// Like [`judge`], but also uses the group's recent commits and rebalances.
+pub fn judge_with(facts: &Facts, reader: &Reader, activity: &Activity) -> (Verdict, Option<f64>) {
+    let (verdict, drains_in_s) = judge_progress(facts, reader, activity);
+    standstill::blame_rebalances(&verdict, facts, activity).map_or((verdict, drains_in_s), |cause| (cause, None))
+}
+
+/// Returns the records consumed per second. The commit history is used unless the sample spans several commits.
+pub(super) fn out_rate(facts: &Facts, activity: &Activity) -> Option<f64> {
+    let sampled = facts.watched.map(|watched| watched.moved.max(0) as f64 / watched.seconds);
+    let sample_ms = facts.watched.map_or(0, |watched| (watched.seconds * 1000.0) as i64);
+    let logged = activity.commits.filter(|commits| {
+        let schedule_ms = commits.schedule_ms().unwrap_or(0);
+        !activity.members_left && standstill::observed_ms(facts) <= schedule_ms && sample_ms < 2 * schedule_ms
+    });
+    logged.and_then(|commits| commits.rate()).or(sampled)
+}
+
+fn judge_progress(facts: &Facts, reader: &Reader, activity: &Activity) -> (Verdict, Option<f64>) {
     let verdict = |verdict| (verdict, None);
     let (Some(standing), Some(lag)) = (facts.standing, facts.lag()) else {
         return verdict(Verdict::Untold { reason: "the partition does not answer".to_owned() });
@@ -225,40 +286,41 @@ pub fn judge(facts: &Facts, reader: &Reader) -> (Verdict, Option<f64>) {
     if moved < 0 {
         return verdict(Verdict::Rewound { records: -moved });
     }
-    // Who assigns partitions by itself is no member, and reads all the same.
-    if !facts.is_read && moved == 0 {
+    if activity.members_left && moved == 0 {
         return verdict(Verdict::Stopped);
     }
-    let is_recent = facts.is_recent(lag);
-    let Some(Watched { seconds, lag_before, .. }) = facts.watched else {
-        return verdict(if is_recent { Verdict::Ok } else { Verdict::NotKnownYet });
-    };
-    let arriving = facts.in_rate.unwrap_or(0.0);
-    let out = moved as f64 / seconds;
-    let net = out - arriving;
-    let drains = (net > 0.0).then(|| lag as f64 / net);
-    // It has read all that was there at the first look, or only what is new waits.
-    if moved >= lag_before || is_recent {
-        return (Verdict::Ok, drains);
+    let out = out_rate(facts, activity).unwrap_or(0.0);
+    let arriving = facts.arrival_rate();
+    let drains = (out > arriving).then(|| lag as f64 / (out - arriving));
+    let has_caught_up = facts.watched.is_some_and(|watched| moved >= watched.lag_before);
+    // Without a member or a commit, a record that has just arrived does not show that anything reads it.
+    let has_consumer = facts.is_read || out > 0.0;
+    if has_consumer && (has_caught_up || facts.is_recent(lag)) || activity.keeps_up(facts) {
+        // At equal rates the lag only rises and falls with the commits, so a time to drain would be noise.
+        return (Verdict::Ok, drains.filter(|_| out > arriving * 1.05));
     }
-    if moved == 0 {
-        return verdict(match seconds {
-            ..COMMIT_INTERVAL_S => Verdict::NoCommitSeen { seconds: seconds as u64 },
-            ..TURN_S if reader.has_backlog => Verdict::OthersFirst { seconds: seconds as u64 },
-            _ => Verdict::Stalled,
-        });
+    if out <= 0.0 {
+        return verdict(standstill::classify(facts, reader, activity));
+    }
+    let is_logged = activity.commits.is_some_and(|commits| commits.rate().is_some());
+    let is_short = facts.watched.is_none_or(|watched| watched.seconds < COMMIT_INTERVAL_S);
+    if is_short && !(is_logged && facts.in_rate.is_some()) {
+        return verdict(Verdict::NotKnownYet);
     }
     // Within a twentieth of each other, the two rates are the same for all that a short sample can tell.
     let is_behind = |out: f64, arriving: f64| out < arriving * 0.95;
-    if is_behind(out, arriving) && lag > lag_before {
-        // While it reads more elsewhere than arrives in all, it comes to this one as well.
-        let (all, arriving_in_all) = (reader.moved as f64 / seconds, reader.in_rate);
-        if reader.has_backlog && !is_behind(all, arriving_in_all) {
-            return verdict(Verdict::Ok);
-        }
+    if !is_behind(out, arriving) {
+        return (Verdict::Ok, drains);
+    }
+    // While it reads more elsewhere than arrives in all, it comes to this one as well.
+    if reader.has_backlog && !is_behind(reader.out_rate, reader.in_rate) {
+        return verdict(Verdict::Ok);
+    }
+    // The arrival rate is an average over a minute and may come from a burst that is over, so the sample must confirm it.
+    if facts.sampled_arrival_rate() > out {
         return verdict(Verdict::FallingBehind { percent: (out / arriving * 100.0).floor() as u32 });
     }
-    (Verdict::Ok, drains)
+    verdict(if is_short { Verdict::NotKnownYet } else { Verdict::Ok })
 }
 
 #[cfg(test)]
@@ -311,8 +373,9 @@ mod tests {
     #[test]
     fn rewound_stalled_stopped_and_never_committed_are_told_apart() {
         assert_eq!(of(facts(10, 510, 0.0, -500)), Verdict::Rewound { records: 500 });
-        assert_eq!(of(facts(10, 10, 0.0, 0)), Verdict::Stalled);
-        assert_eq!(of(Facts { is_read: false, ..facts(10, 10, 0.0, 0) }), Verdict::Stopped);
+        let old = Facts { waits_ms: Some(600_000), ..facts(10, 10, 0.0, 0) };
+        assert_eq!(of(old), Verdict::Stalled);
+        assert_eq!(of(Facts { is_read: false, ..old }), Verdict::Stopped);
         let never = |end| Some(GroupPosition { committed: None, start: 5, end });
         assert_eq!(of(Facts { standing: never(9), ..facts(0, 0, 0.0, 0) }), Verdict::NoCommits);
         assert_eq!(of(Facts { standing: never(5), ..facts(0, 0, 0.0, 0) }), Verdict::Ok);

@@ -1,8 +1,9 @@
 //! Since when the next record that a group reads has been waiting.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
+use super::unread;
 use crate::groups::PartitionLag;
 use logbus_client::{At, Cluster, Consumer, ConsumerConfig, Peeked, StartAt};
 use logbus_model::SortRows as _;
@@ -17,15 +18,12 @@ const PARTITION_BYTES: i32 = 64 << 10;
 /// Places of one partition that are asked for, of as many groups.
 const PLACES: usize = 16;
 
-/// So many ends of transactions in a row are passed over, each by a question of its own.
-const MARKERS: usize = 8;
-
 /// What a group reads next in a partition where it is not at the end.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Next {
     /// A record with this timestamp.
     Written(i64),
-    /// Nothing: only the ends of transactions are left, which no consumer sees.
+    /// Nothing: only transaction markers and aborted records are left.
     Nothing,
 }
 
@@ -40,73 +38,66 @@ impl Next {
 }
 
 /// A place in a partition.
-type Place = (At, i64);
+pub(super) type Place = (At, i64);
+
+/// The first record that a group has not read in a partition.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Unread {
+    /// Its offset: the committed offset, plus any transaction markers and aborted records that follow it.
+    pub offset: i64,
+    /// What is there, if it could be read.
+    pub next: Option<Next>,
+}
 
 /// By group, what comes next in the partitions where it is not at the end; best effort.
 pub async fn since(cluster: &Cluster, groups: &[Vec<PartitionLag>]) -> Vec<BTreeMap<At, Next>> {
-    let mut behind: BTreeMap<Place, i64> = BTreeMap::new();
-    for row in groups.iter().flatten() {
-        if let (Some(lag @ 1..), Some(next)) = (row.lag, next(row)) {
-            behind.insert(((row.topic.clone(), row.partition), next), lag);
-        }
-    }
+    let known = |(at, unread): (At, Unread)| Some((at, unread.next?));
+    first_unread(cluster, groups).await.into_iter().map(|group| group.into_iter().filter_map(known).collect()).collect()
+}
+
+/// Returns, for each group, the first unread record of every partition in which it has a lag.
+pub async fn first_unread(cluster: &Cluster, groups: &[Vec<PartitionLag>]) -> Vec<BTreeMap<At, Unread>> {
+    let offsets = unread::first_offsets(cluster, groups.iter().flatten()).await;
+    let resumes_at = |row: &PartitionLag| {
+        let place = unread::place_of(row)?;
+        let offset = offsets.get(&place).copied().unwrap_or(place.1);
+        Some(((place.0, offset), row.end? - offset))
+    };
+    let mut behind: BTreeMap<Place, i64> =
+        groups.iter().flatten().filter_map(resumes_at).filter(|(_, left)| *left > 0).collect();
     let mut found = peek(cluster, &behind).await;
     behind.retain(|place, _| !found.contains_key(place));
     let mut missing: Vec<(Place, i64)> = behind.into_iter().collect();
     missing.sort_rows_by_key(|(_, lag)| std::cmp::Reverse(*lag));
-    let mut places: BTreeMap<At, i64> = BTreeMap::new();
-    for ((at, next), _) in missing.into_iter().take(READ_AT_MOST) {
-        places.entry(at).or_insert(next);
+    let missing: BTreeSet<Place> = missing.into_iter().take(READ_AT_MOST).map(|(place, _)| place).collect();
+    let deadline = Instant::now() + PATIENCE;
+    for round in rounds(missing.iter()) {
+        read(cluster, round.into_iter().collect(), deadline, &mut found).await;
     }
-    read(cluster, places, &mut found).await;
-    let of_group = |rows: &Vec<PartitionLag>| {
-        let time = |row: &PartitionLag| {
-            let at = (row.topic.clone(), row.partition);
-            Some((at.clone(), *found.get(&(at, next(row)?))?))
-        };
-        rows.iter().filter_map(time).collect()
+    let of_row = |row: &PartitionLag| {
+        let (place, left) = resumes_at(row)?;
+        let next = if left > 0 { found.get(&place).copied() } else { Some(Next::Nothing) };
+        Some((place.0, Unread { offset: place.1, next }))
     };
-    groups.iter().map(of_group).collect()
+    groups.iter().map(|rows| rows.iter().filter_map(of_row).collect()).collect()
 }
 
-/// What stands at each place, by the beginning of its batch. Each is given with how far from the end it is.
+/// Returns the timestamps that batch headers give. A place that starts with a marker is left to [`read`].
 async fn peek(cluster: &Cluster, places: &BTreeMap<Place, i64>) -> BTreeMap<Place, Next> {
     let mut found = BTreeMap::new();
-    // Where to look, by the places that led there.
-    let mut open: BTreeMap<Place, Vec<Place>> =
-        places.keys().map(|place| (place.clone(), vec![place.clone()])).collect();
-    for _ in 0..MARKERS {
-        let mut further: BTreeMap<Place, Vec<Place>> = BTreeMap::new();
-        for round in rounds(open.keys()) {
-            let peeked = cluster.peek_times(&round).await;
-            for place in round {
-                let Some(peeked) = peeked.get(&place.0) else { continue };
-                for from in open.remove(&place).unwrap_or_default() {
-                    match *peeked {
-                        Peeked::Written(time) => drop(found.insert(from, Next::Written(time))),
-                        Peeked::Marker(next) if next >= from.1 + places[&from] => {
-                            found.insert(from, Next::Nothing);
-                        }
-                        Peeked::Marker(next) => further.entry((place.0.clone(), next)).or_default().push(from),
-                    }
-                }
+    for round in rounds(places.keys()) {
+        let peeked = cluster.peek_times(&round).await;
+        for place in round {
+            if let Some(&Peeked::Written(time)) = peeked.get(&place.0) {
+                found.insert(place, Next::Written(time));
             }
         }
-        if further.is_empty() {
-            break;
-        }
-        open = further;
     }
     found
 }
 
-/// Where a group reads next.
-fn next(row: &PartitionLag) -> Option<i64> {
-    Some(row.standing()?.next())
-}
-
 /// The places, which are in order, so that each list has a partition once.
-fn rounds<'a>(places: impl Iterator<Item = &'a (At, i64)>) -> Vec<Vec<(At, i64)>> {
+pub(super) fn rounds<'a>(places: impl Iterator<Item = &'a (At, i64)>) -> Vec<Vec<(At, i64)>> {
     let mut rounds: Vec<Vec<(At, i64)>> = Vec::new();
     let (mut last, mut round) = (None, 0);
     for place in places {
@@ -123,7 +114,7 @@ fn rounds<'a>(places: impl Iterator<Item = &'a (At, i64)>) -> Vec<Vec<(At, i64)>
 }
 
 /// Reads the first record of each place.
-async fn read(cluster: &Cluster, places: BTreeMap<At, i64>, found: &mut BTreeMap<Place, Next>) {
+async fn read(cluster: &Cluster, places: BTreeMap<At, i64>, deadline: Instant, found: &mut BTreeMap<Place, Next>) {
     let config = ConsumerConfig {
         reset: Some(StartAt::Earliest),
         max_partition_bytes: PARTITION_BYTES,
@@ -133,7 +124,6 @@ async fn read(cluster: &Cluster, places: BTreeMap<At, i64>, found: &mut BTreeMap
     let mut missing = places.len();
     let wanted = places.iter().map(|(at, next)| (at.clone(), StartAt::Offset(*next))).collect();
     let Ok(mut consumer) = Consumer::assign(cluster.clone(), config, wanted).await else { return };
-    let deadline = Instant::now() + PATIENCE;
     while missing > 0 && Instant::now() < deadline {
         let Ok(fetched) = consumer.poll(Duration::from_millis(500)).await else { break };
         for records in fetched {

@@ -138,7 +138,7 @@ fn at(t: i64) -> Vec<Event> {
         let mut told = ByPartition::new();
         for o in group.offsets {
             let (committed, written) = (o.committed.unwrap_or(0), Some(now - age));
-            let waiting = Waiting { committed, written, looked: now, held_by: None };
+            let waiting = Waiting { committed, written, looked: now, ..Waiting::default() };
             told.entry(o.topic).or_insert_with(std::collections::HashMap::new).insert(o.partition, waiting);
         }
         (id.to_owned(), told)

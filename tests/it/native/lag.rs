@@ -106,5 +106,5 @@ fn the_end_of_a_transaction_is_nothing_that_waits() {
     let told = lag(&broker);
     assert_eq!((&told["lag"], &told["lag_ms"], &told["verdict"]["is"]), (&1.into(), &0.into(), &"ok".into()), "{told}");
     commit(&broker, 2);
-    assert_eq!(lag(&broker)["verdict"]["is"], "stopped");
+    assert_eq!(lag(&broker)["min_unread"], 2);
 }

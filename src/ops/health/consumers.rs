@@ -1,0 +1,79 @@
+//! Checks of consumer groups: lag that could not be measured, and rebalance loops.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::{Check, GroupLag, Level, Limits, Unit};
+use crate::lag::{self, RebalanceLoop};
+use logbus_client::Cluster;
+use logbus_model::SuggestedCommand;
+
+pub(super) const LAG_CHECK: &str = "consumer lag";
+
+/// What the measured lags leave out.
+#[derive(Debug, Default)]
+pub(super) struct LagGaps {
+    /// Groups whose offsets, or the log end of one of whose partitions, could not be fetched.
+    pub(super) incomplete: BTreeSet<String>,
+    /// Whether there may be groups that no broker listed.
+    pub(super) has_unlisted: bool,
+    /// Groups that have not committed any offset.
+    pub(super) uncommitted: Vec<String>,
+}
+
+/// Marks the lag check as incomplete. A lower bound can prove that a limit is exceeded, but not that it is met.
+pub(super) fn qualify_lag(check: &mut Check, gaps: &LagGaps) {
+    let unknown = match (gaps.has_unlisted, gaps.incomplete.first(), gaps.incomplete.len()) {
+        (true, ..) => "some groups".to_owned(),
+        (false, None, _) => return,
+        (false, Some(group), 1) => group.clone(),
+        (false, Some(group), n) => format!("{group} and {} more", n - 1),
+    };
+    if matches!(check.level, Level::Fail | Level::Warn) {
+        check.detail = format!("{}; a lower bound, the lag of {unknown} is unknown", check.detail);
+    } else {
+        (check.level, check.value, check.detail) = (Level::Unknown, None, format!("the lag of {unknown} is unknown"));
+    }
+}
+
+/// Returns a warning if a group that lags, or has never committed, is in a rebalance loop.
+pub(super) async fn rebalancing(
+    cluster: &Cluster,
+    lags: &[GroupLag],
+    gaps: &LagGaps,
+    limits: &Limits,
+) -> Option<Check> {
+    let lagging = lags.iter().filter(|lag| lag.lag > limits.lag_warn).map(|lag| &lag.group);
+    let suspects: Vec<&str> = lagging.chain(&gaps.uncommitted).map(String::as_str).collect();
+    loop_check(&lag::rebalance_loops(cluster, &suspects).await)
+}
+
+fn loop_check(loops: &BTreeMap<String, RebalanceLoop>) -> Option<Check> {
+    let (group, worst) = loops.iter().max_by_key(|(_, found)| found.rejoins)?;
+    let more = if loops.len() > 1 { format!(", and {} more", loops.len() - 1) } else { String::new() };
+    Some(Check {
+        check: "groups in a rebalance loop",
+        level: Level::Warn,
+        value: Some(loops.len() as f64),
+        limit: 0.0,
+        unit: Unit::Count,
+        detail: format!("{group}: members rejoined {} times{more}", worst.rejoins),
+        next: Some(SuggestedCommand::new("lag").arg(group).into()),
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_incomplete_lag_can_fail_but_cannot_pass() {
+        let qualified = |level| {
+            let (detail, unit) = ("g on t".to_owned(), Unit::Count);
+            let mut check = Check { check: LAG_CHECK, level, value: Some(18.0), limit: 9.0, unit, detail, next: None };
+            qualify_lag(&mut check, &LagGaps { incomplete: ["g".to_owned()].into(), ..LagGaps::default() });
+            (check.level, check.value)
+        };
+        assert_eq!(qualified(Level::Ok), (Level::Unknown, None));
+        assert_eq!(qualified(Level::Fail), (Level::Fail, Some(18.0)));
+    }
+}

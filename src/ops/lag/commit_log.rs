@@ -1,0 +1,175 @@
+//! Reads the recent commits and membership changes of groups from `__consumer_offsets`.
+//!
+//! OffsetFetch returns no timestamps, and DescribeGroups returns no generation. The offsets topic has both, so it shows
+//! what a sample of a few seconds cannot. Reading it needs the Read ACL on that topic, and some hosted services hide it.
+
+use std::collections::{BTreeMap, HashMap};
+use std::time::Duration;
+
+use bytes::Bytes;
+use tokio::time::{Instant, timeout_at};
+
+use super::history::GroupHistory;
+use logbus_client::{At, Cluster, Consumer, ConsumerConfig, Isolation, OffsetAt, StartAt, Topics, assignor};
+use logbus_model::{OFFSETS_TOPIC, TimestampMs, partition_for_coordinator};
+use logbus_wire::codec::Reader;
+use logbus_wire::records::consumer_group::{ConsumerGroupMemberMetadataValue, MemberKey};
+use logbus_wire::records::offsets::{GroupMetadataKey, GroupMetadataValue, OffsetCommitKey, OffsetCommitValue};
+use logbus_wire::schema::Message;
+
+const WINDOW_MS: i64 = 3_600_000;
+/// Limits on the number of records that are read, in total and per partition. A record has about 100 bytes.
+const MAX_RECORDS: i64 = 200_000;
+const MAX_RECORDS_PER_PARTITION: i64 = 50_000;
+const TIMEOUT: Duration = Duration::from_secs(3);
+
+/// Record types, which are the first two bytes of a key.
+const LEGACY_OFFSET_COMMIT: i16 = 0;
+const OFFSET_COMMIT: i16 = 1;
+const CLASSIC_GROUP: i16 = 2;
+const CONSUMER_MEMBER: i16 = 5;
+const STREAMS_MEMBER: i16 = 19;
+
+/// The part of one partition that is still to be read.
+struct Scan {
+    from: i64,
+    end: i64,
+    /// The time from which every record is read. If the scan is clipped, its first record sets this.
+    covered_from_ms: Option<i64>,
+}
+
+/// Returns the history of each group whose partition of the offsets topic could be read to its end in time.
+pub(super) async fn read(cluster: &Cluster, groups: &[&str]) -> HashMap<String, GroupHistory> {
+    let mut complete = HashMap::new();
+    if !groups.is_empty() {
+        // A group without a history is evaluated from the sample alone, so a failure here only makes verdicts unknown.
+        let _ = timeout_at(Instant::now() + TIMEOUT, read_into(cluster, groups, &mut complete)).await;
+    }
+    complete
+}
+
+async fn read_into(cluster: &Cluster, groups: &[&str], complete: &mut HashMap<String, GroupHistory>) -> Option<()> {
+    let metadata = cluster.metadata(Topics::Named(&[OFFSETS_TOPIC.to_owned()])).await.ok()?;
+    let partitions = &metadata.topics.get(OFFSETS_TOPIC)?.partitions;
+    let count = i32::try_from(partitions.len()).ok()?;
+    let mut histories: BTreeMap<i32, HashMap<String, GroupHistory>> = BTreeMap::new();
+    for &group in groups {
+        let of_partition = histories.entry(partition_for_coordinator(group, count)).or_default();
+        of_partition.insert(group.to_owned(), GroupHistory::default());
+    }
+    histories.retain(|index, _| partitions.iter().any(|p| p.index == *index && p.leader >= 0));
+    let mut scans = plan(cluster, histories.keys().copied().collect()).await?;
+    let mut finish = |histories: Option<HashMap<String, GroupHistory>>, scan: &Scan| {
+        let covered = histories.into_iter().flatten();
+        complete.extend(covered.map(|(group, history)| (group, history.covering(scan.covered_from_ms))));
+    };
+    for (index, scan) in scans.iter().filter(|(_, scan)| scan.from >= scan.end) {
+        finish(histories.remove(index), scan);
+    }
+    scans.retain(|_, scan| scan.from < scan.end);
+    let starts = scans.iter().map(|(index, scan)| (offsets_partition(*index), StartAt::Offset(scan.from))).collect();
+    let config = ConsumerConfig {
+        isolation: Isolation::ReadUncommitted,
+        reset: None,
+        max_wait: Duration::from_millis(50),
+        ..ConsumerConfig::default()
+    };
+    let mut consumer = Consumer::assign(cluster.clone(), config, starts).await.ok()?;
+    while !scans.is_empty() {
+        for records in consumer.poll(Duration::from_millis(100)).await.ok()? {
+            let index = records.partition;
+            let (Some(scan), Some(groups)) = (scans.get_mut(&index), histories.get_mut(&index)) else { continue };
+            let mut is_decoded = true;
+            let visited = records.for_each(|record| {
+                scan.covered_from_ms.get_or_insert(record.timestamp.0);
+                is_decoded &= apply(groups, record.timestamp.0, record.key.unwrap_or_default(), record.value).is_some();
+                true
+            });
+            // A record that cannot be decoded may be a commit, so this partition proves nothing.
+            if visited.is_err() || !is_decoded {
+                histories.remove(&index);
+            }
+        }
+        let is_done = |(at, next): &(&At, i64)| scans.get(&at.1).is_some_and(|scan| *next >= scan.end);
+        let done: Vec<i32> = consumer.positions().filter(is_done).map(|(at, _)| at.1).collect();
+        for index in done {
+            consumer.drop_partition(OFFSETS_TOPIC, index);
+            finish(histories.remove(&index), &scans.remove(&index)?);
+        }
+    }
+    Some(())
+}
+
+fn offsets_partition(index: i32) -> At {
+    (OFFSETS_TOPIC.to_owned(), index)
+}
+
+/// Chooses the offsets to read: the last hour, or the newest records if that is too much.
+async fn plan(cluster: &Cluster, partitions: Vec<i32>) -> Option<BTreeMap<i32, Scan>> {
+    let since = TimestampMs::now() + -WINDOW_MS;
+    let list = |at: OffsetAt| {
+        let wanted: Vec<_> = partitions.iter().map(|index| (offsets_partition(*index), at)).collect();
+        cluster.list_offsets(wanted, Isolation::ReadUncommitted)
+    };
+    // The end comes first, so that a record that is appended in between is not missed.
+    let ends = list(OffsetAt::Latest).await.ok()?;
+    let firsts = list(OffsetAt::Time(since)).await.ok()?;
+    let limit = (MAX_RECORDS / partitions.len().max(1) as i64).min(MAX_RECORDS_PER_PARTITION);
+    let scan = |index: &i32| {
+        let at = offsets_partition(*index);
+        let (first, end) = (firsts.get(&at)?.ok()?.offset, ends.get(&at)?.ok()?.offset);
+        let first = if first < 0 { end } else { first };
+        let from = first.max(end - limit);
+        Some((*index, Scan { from, end, covered_from_ms: (from == first).then_some(since.0) }))
+    };
+    Some(partitions.iter().filter_map(scan).collect())
+}
+
+/// Adds a record to the history of its group. Returns `None` if the record cannot be decoded.
+fn apply(groups: &mut HashMap<String, GroupHistory>, time_ms: i64, key: &[u8], value: Option<&[u8]>) -> Option<()> {
+    let mut key = Reader::new(Bytes::copy_from_slice(key));
+    match key.i16().ok()? {
+        LEGACY_OFFSET_COMMIT | OFFSET_COMMIT => {
+            let key = OffsetCommitKey::read(&mut key, 0).ok()?;
+            let Some(history) = groups.get_mut(&key.group) else { return Some(()) };
+            let at = (key.topic, key.partition);
+            match value {
+                Some(value) => history.commit(at, time_ms, decode::<OffsetCommitValue>(value)?.offset),
+                None => history.delete_offset(&at),
+            }
+        }
+        CLASSIC_GROUP => {
+            let key = GroupMetadataKey::read(&mut key, 0).ok()?;
+            // A tombstone also marks the switch to the consumer protocol, which the members survive.
+            let (Some(history), Some(value)) = (groups.get_mut(&key.group), value) else { return Some(()) };
+            let GroupMetadataValue { generation, members, .. } = decode(value)?;
+            // Generation 0 is the empty group that the first JoinGroup creates. No member has left it.
+            if generation == 0 {
+                return Some(());
+            }
+            let topics = members.iter().flat_map(|m| assignor::decode_subscription(m.subscription.clone())).flatten();
+            history.subscribe(topics.collect());
+            history.set_members(time_ms, members.into_iter().map(|member| member.member_id).collect());
+        }
+        kind @ (CONSUMER_MEMBER | STREAMS_MEMBER) => {
+            let key = MemberKey::read(&mut key, 0).ok()?;
+            let Some(history) = groups.get_mut(&key.group_id) else { return Some(()) };
+            if let Some(value) = value.filter(|_| kind == CONSUMER_MEMBER) {
+                history.subscribe(decode::<ConsumerGroupMemberMetadataValue>(value)?.subscribed_topic_names);
+            }
+            match value {
+                Some(_) => history.join(time_ms, key.member_id),
+                None => history.leave(time_ms, &key.member_id),
+            }
+        }
+        _ => {}
+    }
+    Some(())
+}
+
+/// Decodes a value that starts with its version.
+fn decode<M: Message>(value: &[u8]) -> Option<M> {
+    let mut reader = Reader::new(Bytes::copy_from_slice(value));
+    let version = reader.i16().ok().filter(|version| M::VERSIONS.contains(version))?;
+    M::read(&mut reader, version).ok()
+}

@@ -1,0 +1,142 @@
+use super::*;
+use crate::groups::Member;
+use crate::transactions::Producer;
+
+/// A partition with 1000 records, of which so many are read.
+pub(super) fn standing(partition: i32, committed: i64) -> PartitionLag {
+    PartitionLag {
+        topic: "t".into(),
+        partition,
+        committed: Some(committed),
+        leader_epoch: None,
+        start: Some(0),
+        end: Some(1_000),
+        lag: Some(1_000 - committed),
+        member: Some(0),
+        error: None,
+    }
+}
+
+pub(super) fn group(partitions: i32) -> DescribedGroup {
+    let member = Member {
+        id: "m".into(),
+        instance_id: None,
+        client_id: String::new(),
+        host: String::new(),
+        subscribed: Vec::new(),
+        assignment: (0..partitions).map(|p| ("t".to_owned(), p)).collect(),
+        target: Vec::new(),
+        epoch: None,
+        upgraded: None,
+    };
+    DescribedGroup {
+        group: "g".into(),
+        kind: "Classic",
+        state: "Stable".into(),
+        protocol_type: "consumer".into(),
+        assignor: String::new(),
+        coordinator: 1,
+        coordinator_address: String::new(),
+        group_epoch: None,
+        assignment_epoch: None,
+        members: vec![member],
+    }
+}
+
+fn judged(before: &[PartitionLag], after: &[PartitionLag]) -> TopicLag {
+    judged_beside(&BTreeMap::new(), before, after)
+}
+
+fn judged_beside(held: &BTreeMap<At, HeldBack>, before: &[PartitionLag], after: &[PartitionLag]) -> TopicLag {
+    let unread = |p: &PartitionLag| {
+        Some(((p.topic.clone(), p.partition), Unread { offset: p.committed?, next: Some(Next::Written(0)) }))
+    };
+    let (waiting, arrival) = (after.iter().filter_map(unread).collect(), BTreeMap::new());
+    let activities = vec![Activity::default(); after.len()];
+    let now = Now { waiting: &waiting, activities: &activities, arrival: &arrival, held, time_ms: 600_000 };
+    by_topic(&group(24), after, Some((before, 10.0)), &now).remove(0)
+}
+
+#[test]
+fn one_stuck_partition_of_many_is_seen_and_named() {
+    let mut before: Vec<_> = (0..24).map(|p| standing(p, 1_000)).collect();
+    let mut after = before.clone();
+    (before[7], after[7]) = (standing(7, 100), standing(7, 100));
+    let told = judged(&before, &after);
+    assert_eq!(told.reason(), "stalled: commits nothing in t-7");
+    assert_eq!((told.drains_in_s, told.worst.as_slice()), (None, &[7][..]));
+    after[9] = standing(9, 40);
+    assert_eq!(judged(&before, &after).reason(), "rewound: went back by 960 records (t-9)");
+}
+
+#[test]
+fn who_works_off_one_partition_after_the_other_is_not_called_stalled() {
+    let before: Vec<_> = (0..24).map(|p| standing(p, 100)).collect();
+    let mut after = before.clone();
+    after[3] = standing(3, 900);
+    let told = judged(&before, &after);
+    assert_eq!((told.out_rate, &told.verdict), (Some(80.0), &Verdict::OthersFirst { seconds: 10 }));
+}
+
+#[test]
+fn who_waits_for_a_transaction_to_end_is_not_called_stalled() {
+    let held = HeldBack {
+        topic: "t".into(),
+        partition: 3,
+        stable_offset: 400,
+        end_offset: 1_000,
+        producer: Some(Producer {
+            producer_id: 7,
+            producer_epoch: 0,
+            coordinator_epoch: 0,
+            last_sequence: 0,
+            last_timestamp_ms: 0,
+            transaction_start: Some(400),
+        }),
+        transaction: None,
+    };
+    let beside = |committed| {
+        let same: Vec<_> = (0..4).map(|p| standing(p, if p == 3 { committed } else { 1_000 })).collect();
+        judged_beside(&BTreeMap::from([(("t".to_owned(), 3), held.clone())]), &same, &same).reason()
+    };
+    assert_eq!(beside(400), "held back: waits for a transaction of producer 7 that hangs (t-3)");
+    assert_eq!(beside(399), "stalled: commits nothing in t-3", "there is one more that it may read");
+}
+
+#[test]
+fn records_that_nobody_committed_or_that_are_gone_are_told() {
+    let mut now = vec![standing(0, 1_000), PartitionLag { committed: None, lag: Some(1_000), ..standing(1, 0) }];
+    let told = judged(&now, &now);
+    assert_eq!((told.lag, told.reason().as_str()), (Some(1_000), "no offset committed (t-1)"));
+    now[1] = PartitionLag { committed: Some(10), start: Some(1_000), lag: Some(0), ..standing(1, 10) };
+    let told = judged(&now, &now);
+    assert_eq!((told.lag, told.reason().as_str()), (Some(0), "ok; 990 records were deleted unread"));
+    now[1] = PartitionLag { committed: Some(5_000), lag: Some(1_000), ..standing(1, 0) };
+    let told = judged(&now, &now);
+    assert_eq!((told.is_past_end(), told.verdict.is_ok()), (true, false), "{}", told.reason());
+}
+
+#[test]
+fn what_is_so_of_all_partitions_names_none() {
+    let same: Vec<_> = (0..24).map(|p| standing(p, 100)).collect();
+    assert_eq!(judged(&same, &same).reason(), "stalled: has members, commits nothing");
+    let mut dark = same.clone();
+    dark[3] = PartitionLag {
+        end: None,
+        lag: None,
+        error: Some(logbus_model::ErrorCode::LeaderNotAvailable),
+        ..standing(3, 5)
+    };
+    let done: Vec<_> = dark.iter().map(|p| PartitionLag { lag: p.lag.map(|_| 0), ..p.clone() }).collect();
+    assert_eq!(judged(&same, &done).reason(), "not known: no leader (t-3)");
+}
+
+#[test]
+fn a_sum_that_lacks_a_partition_is_not_reported_as_the_lag() {
+    let error = Some(logbus_model::ErrorCode::BrokerNotAvailable);
+    let rows = [standing(0, 982), PartitionLag { end: None, lag: None, error, ..standing(1, 5) }];
+    let row = judged(&rows, &rows);
+    assert_eq!((row.lag, row.lag_ms, row.out_rate), (None, None, None));
+    assert_eq!((row.min_unread(), row.unknown_partitions()), (18, 1));
+    assert!(row.reason().ends_with("; lag unknown in 1 of 2 partitions"), "{}", row.reason());
+}

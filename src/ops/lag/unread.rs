@@ -1,0 +1,197 @@
+//! Finds the first record at or after a committed offset that a consumer would receive.
+//!
+//! Transaction markers and aborted records have offsets but are not delivered. A consumer that has read everything can
+//! therefore stay short of the log end offset forever.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use tokio::task::JoinSet;
+use tokio::time::{Instant, timeout_at};
+
+use super::waiting::{Place, rounds};
+use crate::groups::PartitionLag;
+use logbus_client::{At, Cluster, Target};
+use logbus_wire::batch::BatchHeader;
+use logbus_wire::messages::fetch::{FetchPartition, FetchRequest, FetchTopic, PartitionData};
+
+/// Bytes per partition in successive fetches. The first holds a few markers; the later ones skip aborted batches.
+const FETCH_BYTES: [i32; 3] = [512, 32 << 10, 2 << 20];
+const MAX_RESPONSE_BYTES: i32 = 8 << 20;
+const PARTITIONS_PER_REQUEST: usize = 2_000;
+const MAX_FETCHES: usize = 32;
+const TIMEOUT: Duration = Duration::from_secs(2);
+const READ_COMMITTED: i8 = 1;
+
+/// Sets the lag to 0 in the partitions where only transaction markers and aborted records are left.
+pub(crate) async fn discount_markers(cluster: &Cluster, rows: &mut [PartitionLag]) {
+    let first = first_offsets(cluster, rows.iter()).await;
+    for row in rows {
+        if place_of(row).and_then(|place| first.get(&place).copied()).is_some_and(|first| Some(first) >= row.end) {
+            row.lag = Some(0);
+        }
+    }
+}
+
+/// Returns the partition and offset at which a lagging group resumes.
+pub(super) fn place_of(row: &PartitionLag) -> Option<Place> {
+    let position = row.standing().filter(|_| row.lag > Some(0))?;
+    Some(((row.topic.clone(), row.partition), position.next()))
+}
+
+/// Maps the position of each lagging row to an offset before which nothing is left to deliver.
+///
+/// Only logs that end in a marker or an open transaction are scanned. A position that is not scanned, or not in time, is
+/// left out, so its offsets still count as lag.
+pub(super) async fn first_offsets<'a>(
+    cluster: &Cluster,
+    rows: impl Iterator<Item = &'a PartitionLag>,
+) -> BTreeMap<Place, i64> {
+    let deadline = Instant::now() + TIMEOUT;
+    let lagging: BTreeMap<Place, i64> = rows.filter_map(|row| Some((place_of(row)?, row.end?))).collect();
+    let last: BTreeMap<At, i64> = lagging.iter().map(|((at, _), end)| (at.clone(), end - 1)).collect();
+    let tails = fetch(cluster, last.into_iter().collect(), FETCH_BYTES[0], deadline).await;
+    let is_transactional = |(at, _): &&Place| {
+        tails.get(at).is_some_and(|tail| {
+            tail.last_stable_offset < tail.high_watermark || headers(tail).next().is_some_and(|h| h.is_control())
+        })
+    };
+    let mut found = BTreeMap::new();
+    for round in rounds(lagging.keys().filter(is_transactional)) {
+        let mut cursors: BTreeMap<At, (i64, i64)> = round.into_iter().map(|(at, from)| (at, (from, from))).collect();
+        for attempt in 0..MAX_FETCHES {
+            let wanted = cursors.iter().map(|(at, (_, cursor))| (at.clone(), *cursor)).collect();
+            let fetched = fetch(cluster, wanted, FETCH_BYTES[attempt.min(FETCH_BYTES.len() - 1)], deadline).await;
+            cursors.retain(|at, (from, cursor)| {
+                let Some(data) = fetched.get(at) else { return false };
+                let is_final;
+                (*cursor, is_final) = skip_undelivered(data, *cursor);
+                found.insert((at.clone(), *from), *cursor);
+                !is_final
+            });
+            if cursors.is_empty() {
+                break;
+            }
+        }
+    }
+    found
+}
+
+/// Returns the headers in a fetch response, including that of a last batch that is cut off.
+fn headers(data: &PartitionData) -> impl Iterator<Item = BatchHeader> {
+    let mut rest = data.records.as_deref().unwrap_or_default();
+    std::iter::from_fn(move || {
+        let header = BatchHeader::parse(rest).ok()?;
+        rest = rest.get(header.size_in_bytes()..).unwrap_or_default();
+        Some(header)
+    })
+}
+
+/// Advances `cursor` over markers and aborted batches. The flag is set once it is at a record or the last stable offset.
+fn skip_undelivered(data: &PartitionData, mut cursor: i64) -> (i64, bool) {
+    let mut aborted = data.aborted_transactions.clone().unwrap_or_default();
+    for header in headers(data) {
+        let covers = |producer_id: i64, first_offset: i64| {
+            producer_id == header.producer_id.0 && first_offset <= header.last_offset().get()
+        };
+        let is_aborted = header.is_transactional() && aborted.iter().any(|t| covers(t.producer_id, t.first_offset));
+        if header.is_control() {
+            aborted.retain(|t| !covers(t.producer_id, t.first_offset));
+        } else if header.record_count > 0 && !is_aborted {
+            return (cursor, true);
+        }
+        cursor = cursor.max(header.next_offset().get());
+    }
+    (cursor, cursor >= data.last_stable_offset)
+}
+
+/// Fetches once with `read_committed`. Partitions that fail or do not respond by the deadline are left out.
+async fn fetch(cluster: &Cluster, wanted: Vec<Place>, bytes: i32, deadline: Instant) -> BTreeMap<At, PartitionData> {
+    let (by_leader, _) = cluster.by_leader(wanted, |((topic, partition), _)| (topic, *partition));
+    let mut requests = JoinSet::new();
+    for (leader, places) in by_leader {
+        for places in places.chunks(PARTITIONS_PER_REQUEST) {
+            let (cluster, request) = (cluster.clone(), request(places, bytes));
+            requests.spawn(timeout_at(deadline, async move {
+                cluster.connection(Target::Broker(leader)).await.ok()?.send(&request).await.ok()
+            }));
+        }
+    }
+    let responses = requests.join_all().await.into_iter().filter_map(|response| response.ok().flatten());
+    let mut found = BTreeMap::new();
+    for topic in responses.flat_map(|response| response.responses) {
+        let served = topic.partitions.into_iter().filter(|data| data.error_code == 0);
+        found.extend(served.map(|data| ((topic.topic.clone(), data.partition_index), data)));
+    }
+    found
+}
+
+fn request(places: &[Place], partition_max_bytes: i32) -> FetchRequest {
+    let mut topics: BTreeMap<&str, Vec<FetchPartition>> = BTreeMap::new();
+    for &((ref topic, partition), fetch_offset) in places {
+        let wanted = FetchPartition { partition, fetch_offset, partition_max_bytes, ..Default::default() };
+        topics.entry(topic).or_default().push(wanted);
+    }
+    let topic = |(name, partitions): (&str, _)| FetchTopic { topic: name.into(), partitions, ..Default::default() };
+    FetchRequest {
+        max_bytes: MAX_RESPONSE_BYTES,
+        isolation_level: READ_COMMITTED,
+        topics: topics.into_iter().map(topic).collect(),
+        ..Default::default()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use logbus_model::{LeaderEpoch, Offset, ProducerEpoch, ProducerId, Sequence, TimestampMs};
+    use logbus_wire::batch::{BatchBuilder, BuilderOptions, EndTxnMarker, RecordToWrite, end_txn_batch};
+    use logbus_wire::messages::fetch::AbortedTransaction;
+
+    /// Builds a log from offset 0 with one batch of producer 7 per letter: `r` is a record and `m` a marker.
+    fn log(batches: &str, aborted_from: &[i64], last_stable_offset: i64) -> PartitionData {
+        let (producer_id, producer_epoch) = (ProducerId(7), ProducerEpoch(0));
+        let batch = |(offset, kind): (i64, char)| {
+            if kind == 'm' {
+                let marker = EndTxnMarker { committed: !aborted_from.contains(&(offset - 1)), coordinator_epoch: 0 };
+                let (time, epoch) = (TimestampMs(0), LeaderEpoch(0));
+                return end_txn_batch(producer_id, producer_epoch, marker, time, Offset(offset), epoch);
+            }
+            let mut builder = BatchBuilder::new(BuilderOptions {
+                base_offset: Offset(offset),
+                producer_id,
+                producer_epoch,
+                base_sequence: Sequence(0),
+                transactional: true,
+                ..BuilderOptions::default()
+            });
+            builder.append(&RecordToWrite::default());
+            builder.build().unwrap()
+        };
+        let aborted = aborted_from.iter().map(|&first_offset| AbortedTransaction { producer_id: 7, first_offset });
+        PartitionData {
+            records: Some((0..).zip(batches.chars()).flat_map(batch).collect::<Vec<u8>>().into()),
+            aborted_transactions: Some(aborted.collect()),
+            last_stable_offset,
+            ..Default::default()
+        }
+    }
+
+    #[test]
+    fn markers_and_aborted_records_are_skipped() {
+        assert_eq!(skip_undelivered(&log("mmmmmmmmmmmm", &[], 12), 0), (12, true));
+        assert_eq!(skip_undelivered(&log("mrmrm", &[1, 3], 5), 0), (5, true));
+    }
+
+    #[test]
+    fn a_committed_record_after_an_abort_of_the_same_producer_is_unread() {
+        assert_eq!(skip_undelivered(&log("rmrm", &[0], 4), 0), (2, true));
+        assert_eq!(skip_undelivered(&log("mrmrm", &[3], 5), 0), (1, true));
+    }
+
+    #[test]
+    fn a_short_response_asks_for_another_fetch() {
+        assert_eq!(skip_undelivered(&log("mm", &[], 9), 0), (2, false));
+        assert_eq!(skip_undelivered(&log("", &[], 9), 0), (0, false));
+    }
+}
