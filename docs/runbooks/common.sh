@@ -7,7 +7,7 @@
 #   well:    nothing was wrong        mended: it was, and is well now        broken: it still is
 
 # Names that begin with _ are of the functions here: in a shell every variable is everybody's.
-bootstrap='' config='' profile='' dry_run='' timeout=5m arguments=''
+bootstrap='' config='' profile='' dry_run='' timeout=5m arguments='' names=''
 acted=0 shifted=0
 
 # The comment at the head of the script is its help.
@@ -31,9 +31,16 @@ common() {
         --timeout) value "$@" && in_seconds "$2" >/dev/null && timeout=$2 ;;
         --dry-run) dry_run=1 shifted=1 ;;
         -h | --help) usage && exit 0 ;;
+        --) shifted=$# && shift && for _name; do argument "$_name"; done ;;
         -*) misused "there is no option $1" ;;
-        *) arguments="$arguments $1" && shifted=1 ;;
+        *) argument "$1" && shifted=1 ;;
     esac
+}
+
+# argument TEXT: adds TEXT to $arguments as it is, and to $names quoted for `eval "set -- $names"`.
+argument() {
+    arguments="$arguments $1"
+    names="$names $(jq -nr --arg name "x$1" '$name[1:] | @sh')"
 }
 
 command -v jq >/dev/null || { echo "error: jq is not installed" >&2; exit 2; }
@@ -41,7 +48,18 @@ command -v "${LOGBUS:=logbus}" >/dev/null || { echo "error: logbus is not on the
 
 # The native commands, on the cluster that was named; their exit codes are in docs/exit-codes.md.
 lb() {
-    "$LOGBUS" "$@" ${bootstrap:+-b "$bootstrap"} ${profile:+-C "$profile"} ${config:+--command-config "$config"}
+    # The connection options go before a `--`, after which everything is a name.
+    _placed=''
+    for _word; do
+        shift
+        if [ "$_word" = -- ] && [ -z "$_placed" ]; then
+            set -- "$@" ${bootstrap:+-b "$bootstrap"} ${profile:+-C "$profile"} ${config:+--command-config "$config"}
+            _placed=1
+        fi
+        set -- "$@" "$_word"
+    done
+    [ -n "$_placed" ] || set -- "$@" ${bootstrap:+-b "$bootstrap"} ${profile:+-C "$profile"} ${config:+--command-config "$config"}
+    "$LOGBUS" "$@"
 }
 
 # holds COMMAND...: like lb, where exit code 5 is an answer, too.
@@ -60,11 +78,54 @@ partly() {
     }
 }
 
+# noting COMMAND...: like partly, and records that a part was missing. Call ask_around first.
+noting() {
+    lb "$@" || {
+        _code=$?
+        [ "$_code" = 4 ] || return "$_code"
+        : >"$_around/incomplete"
+    }
+}
+
+# is_complete MESSAGE: ends the script if a result of `noting` was incomplete, because that cannot prove that all is well.
+is_complete() {
+    [ -e "$_around/incomplete" ] || return 0
+    answered
+    broken "$*"
+}
+
 # of JSON FILTER ARGS...: what jq makes of an answer.
 of() {
     _answer=$1 && shift
     printf '%s\n' "$_answer" | jq -r "$@"
 }
+
+# jq filters for names that clients choose, such as group ids and transactional ids. Put them before a program.
+name_filters=$(
+    cat <<'END'
+def hex: [(. / 16 | floor), . % 16] | map("0123456789abcdef"[.:. + 1]) | add;
+def is_control: . < 32 or (. >= 127 and . < 160);
+
+# A name in a sentence: on one line, and without characters that a terminal would obey.
+def shown: explode | map(if is_control then "\\x" + hex else [.] | implode end) | add // "";
+
+# A name in a command that an operator may paste: one shell word, quoted only if it has to be.
+def word:
+    if test("\\A[A-Za-z0-9._:,/@+-][A-Za-z0-9._:,/@+=-]*\\z") then .
+    else "'" + (explode | map(
+        if . == 39 or . == 92 then "'\\" + ([.] | implode) + "'"
+        elif is_control then "'$'" + (if . > 127 then "\\xc2" else "" end) + "\\x" + hex + "''"
+        else [.] | implode end) | add // "") + "'"
+    end;
+
+# The same as the last argument of a command, where a leading dash would make it an option.
+def last_word: (if startswith("-") then "-- " else "" end) + word;
+END
+)
+
+# shown NAME, word NAME: the same for a name in a shell variable.
+shown() { jq -nr --arg name "x$1" "$name_filters"' $name[1:] | shown'; }
+word() { jq -nr --arg name "x$1" "$name_filters"' $name[1:] | word'; }
 
 say() { printf '%s\n' "$*"; }
 

@@ -4,7 +4,7 @@
 # usage: hanging-transaction.sh [--topic TOPIC]… [--older-than 15m] [--open] [-b HOST:PORT,…] [--dry-run] [--timeout 5m]
 #   --topic TOPIC       only in this topic; may be repeated; all topics without it
 #   --older-than TIME   no producer's transaction.timeout.ms may be longer than this
-#   --open              end those too that a coordinator knows to be open for longer; their producers are fenced
+#   --open              also abort running transactions that are older; their records are lost and their producers fenced
 #   -C PROFILE, --command-config FILE   reach the cluster as with any logbus command
 #
 # exit codes: 0 no transaction hangs, now or from the beginning   1 a command was refused   2 wrong command line
@@ -27,10 +27,10 @@ ask_around
 
 # Those that no coordinator knows, and those that one still waits for.
 # shellcheck disable=SC2086 # words, two a topic
-hanging() { partly transactions find-hanging $topics --older-than "$older" -o json; }
-ongoing() {
+hanging() { noting transactions find-hanging $topics --older-than "$older" -o json; }
+open_for_long() {
     _refused=0
-    partly transactions list --state Ongoing,PrepareCommit,PrepareAbort --longer-than "$older" -o json 2>"$_around/told" || _refused=$?
+    noting transactions list --state Ongoing,PrepareCommit,PrepareAbort --longer-than "$older" -o json 2>"$_around/told" || _refused=$?
     if grep -q 'does not support ListTransactions' "$_around/told"; then
         # A broker without transaction coordinator has none to tell of.
         echo '{"data": []}'
@@ -38,6 +38,18 @@ ongoing() {
         cat "$_around/told" >&2
         return "$_refused"
     fi
+}
+# The same, without those that write only to other topics than the named ones.
+ongoing() {
+    _listed=$(open_for_long) || return
+    _ids=$(of "$_listed" '[.data[].transactional_id] | @sh')
+    if [ -z "$topics" ] || [ -z "$_ids" ]; then
+        say "$_listed"
+        return
+    fi
+    _described=$(eval "noting transactions describe -o json -- $_ids") || return
+    of "$_described" --arg topics "$topics " '.data |= map(select(
+        any(.partitions[]; sub("-[0-9]+$"; "") as $topic | $topics | contains(" --topic \($topic) "))))'
 }
 ongoing >"$_around/ongoing" &
 listing=$!
@@ -48,8 +60,10 @@ wait "$listing" || code=$?
 [ "$code" = 0 ] || { wait && exit "$code"; }
 late=$(cat "$_around/ongoing")
 of "$hang" '.data[] | "\(.topic)-\(.partition): producer \(.producer_id) hangs since offset \(.transaction_start)"' | each found:
-of "$late" '.data[] | "\(.transactional_id): \(.state) for too long, by its coordinator \(.coordinator)"' | each found:
+of "$late" --arg older "$older" "$name_filters"' .data[]
+    | "\(.transactional_id | shown): \(.state) for longer than \($older), known to its coordinator \(.coordinator)"' | each found:
 if [ "$(of "$hang" '.data | length')" = 0 ] && [ "$(of "$late" '.data | length')" = 0 ]; then
+    is_complete "some transactions could not be checked: logbus explain lso"
     well "no transaction is open for longer than $older"
 fi
 
@@ -57,22 +71,27 @@ for at in $(of "$hang" '.data[] | "\(.topic):\(.partition)/\(.transaction_start)
     act "abort the transaction in ${at%/*} from offset ${at#*/} on" \
         lb transactions abort "${at%/*}" --start-offset "${at#*/}" --yes
 done
-of "$late" '.data[] | select(.state != "Ongoing") | "its coordinator is ending \(.transactional_id), and cannot: the log of broker \(.coordinator)"' |
+of "$late" "$name_filters"' .data[] | select(.state != "Ongoing")
+    | "its coordinator is ending \(.transactional_id | shown), and cannot: the log of broker \(.coordinator)"' |
     each left:
-for id in $(of "$late" '.data[] | select(.state == "Ongoing") | .transactional_id | @base64'); do
-    id=$(printf %s "$id" | base64 -d)
+eval "set -- $(of "$late" '[.data[] | select(.state == "Ongoing") | .transactional_id] | @sh')"
+for id; do
     if [ -n "$open" ]; then
-        act "end the transaction of $id, and fence its producer" lb transactions abort --transactional-id "$id" --yes
+        act "abort the running transaction of $(shown "$id"): its records are lost, and its producer is fenced" \
+            lb transactions abort --transactional-id="$id" --yes
     else
-        say "left: $id ends at its transaction.timeout.ms; --open ends it now and fences its producer"
+        say "left: $(shown "$id") ends at its transaction.timeout.ms, or when it commits; it is not hanging"
+        say "left: aborting it loses its records; do that (--open) only if its producer is gone for good"
     fi
 done
 [ -z "$dry_run" ] || broken "nothing was changed (--dry-run)"
 
 # Markers are written by the brokers in their own time.
-none_is_open() { [ -z "$(hanging | jq -r '.data[].topic')" ] && [ -z "$(ongoing | jq -r '.data[].transactional_id')" ]; }
+none_is_open() { [ "$(hanging | jq '.data | length')" = 0 ] && [ "$(ongoing | jq '.data | length')" = 0 ]; }
 if [ "$acted" = 1 ] && { [ -n "$open" ] || [ "$(of "$late" '.data | length')" = 0 ]; }; then
     until_it none_is_open || :
 fi
+rm -f "$_around/incomplete"
 none_is_open || broken "transactions are open for longer than $older"
+is_complete "some transactions could not be checked: logbus explain lso"
 mended "no transaction is open for longer than $older"

@@ -31,18 +31,19 @@ while [ $# -gt 0 ]; do
         *) common "$@" && shift "$shifted" ;;
     esac
 done
-GROUP=${arguments# }
-case $GROUP in *" "* | "") misused "name one group" ;; esac
-export GROUP
+eval "set -- $names"
+if [ $# != 1 ] || [ -z "$1" ]; then misused "name one group"; fi
+export GROUP="$1"
+group=$(shown "$GROUP")
 
 reset() {
     # shellcheck disable=SC2086 # words, two a topic
-    lb groups reset-offsets "$GROUP" ${topics:---all-topics} "${place:---to-current}" ${amount:+"$amount"} -o json "$@"
+    lb groups reset-offsets ${topics:---all-topics} "${place:---to-current}" ${amount:+"$amount"} -o json "$@" -- "$GROUP"
 }
 
 plan=$(reset)
 moves=$(of "$plan" -c '[.data.moves[] | select(.committed != .new)]')
-[ "$moves" != "[]" ] || well "$GROUP stands where it shall in $(of "$plan" '.data.moves | length') partitions"
+[ "$moves" != "[]" ] || well "$group stands where it shall in $(of "$plan" '.data.moves | length') partitions"
 of "$moves" '.[] | "\(.topic)-\(.partition): " + (if .committed then "committed \(.committed)" else "nothing is committed" end)
     + ", goes to \(.new)" + (if .committed == null then "" elif .new > .committed then ", \(.new - .committed) \(if .note == "before-start" then "are gone" else "skipped" end)"
     else ", \(.committed - .new) again" end)' | each found:
@@ -51,35 +52,35 @@ state=$(of "$plan" .data.state)
 case $state in
     Empty | Dead) ;;
     *)
-        say "found: $GROUP is $state: it has members, which would commit over it"
+        say "found: $group is $state: it has members, which would commit over it"
         if [ -z "$stop_with" ]; then
             say "left: stop its consumers (--stop-with does it)"
-            broken "nothing was changed: $GROUP has members"
+            broken "nothing was changed: $group has members"
         fi
-        act "stop the consumers of $GROUP: $stop_with" outside "$stop_with"
-        [ -n "$dry_run" ] || holds wait --until group-empty "$GROUP" --quiet --timeout "$timeout"
+        act "stop the consumers of $group: $stop_with" outside "$stop_with"
+        [ -n "$dry_run" ] || holds wait --until group-empty --quiet --timeout "$timeout" -- "$GROUP"
         ;;
 esac
 
 if [ -n "$dry_run" ]; then
-    say "would: move $(of "$moves" length) offsets of $GROUP"
-    [ -z "$start_with" ] || say "would: start the consumers of $GROUP: $start_with"
+    say "would: move $(of "$moves" length) offsets of $group"
+    [ -z "$start_with" ] || say "would: start the consumers of $group: $start_with"
     broken "nothing was changed (--dry-run)"
 fi
-: "${backup:=${LOGBUS_UNDO_DIR:-.}/offset-reset-$GROUP-$(seconds).json}"
-say "do: move $(of "$moves" length) offsets of $GROUP"
-moved=$(reset --execute --backup "$backup") || failed "move the offsets of $GROUP"
+: "${backup:=${LOGBUS_UNDO_DIR:-.}/offset-reset-$(printf %s "$GROUP" | tr -c 'A-Za-z0-9._-' _)-$(seconds).json}"
+say "do: move $(of "$moves" length) offsets of $group"
+moved=$(reset --execute --backup "$backup") || failed "move the offsets of $group"
 acted=1
-say "undo: logbus groups undo-reset $backup --execute"
+say "undo: logbus groups undo-reset $(word "$backup") --execute"
 
 # What was carried out, not what was planned: the end of a log moves on.
-described=$(partly groups describe "$GROUP" -o json)
+described=$(partly groups describe -o json -- "$GROUP")
 wrong=$(of "$described" --argjson plan "$moved" '[.data[].offsets[] as $now | $plan.data.moves[]
     | select(.topic == $now.topic and .partition == $now.partition and .new != $now.committed)
     | "\(.topic)-\(.partition)"] | join(", ")')
-[ -z "$wrong" ] || broken "$GROUP does not stand where it shall: $wrong"
+[ -z "$wrong" ] || broken "$group does not stand where it shall: $wrong"
 if [ -n "$start_with" ]; then
-    act "start the consumers of $GROUP: $start_with" outside "$start_with"
-    holds wait --until group-stable "$GROUP" --quiet --timeout "$timeout"
+    act "start the consumers of $group: $start_with" outside "$start_with"
+    holds wait --until group-stable --quiet --timeout "$timeout" -- "$GROUP"
 fi
-mended "$GROUP stands where it shall in $(of "$moved" '.data.moves | length') partitions"
+mended "$group stands where it shall in $(of "$moved" '.data.moves | length') partitions"

@@ -74,7 +74,7 @@ say "found: $(spread)"
 
 if [ "$many" != 0 ] && [ -z "$dry_run" ]; then
     uneven --out "$plan" >/dev/null
-    say "undo: logbus partitions reassign apply $plan.undo.json"
+    say "undo: logbus partitions reassign apply $(word "$plan.undo.json")"
 fi
 if [ "$many" != 0 ]; then
     act "move replicas, at most $throttle a second" \

@@ -168,7 +168,7 @@ fn consumer_lag(operator: &Operator) {
     let before = operator.picture("billing");
     let told = operator.ends("consumer-lag", &["billing", "--max", "100", "--sample", "200ms"], 5, "broken");
     assert!(
-        told.out.contains("found: billing on clicks: 600 records left, ") && told.out.contains(" stopped"),
+        told.out.contains("found: billing on clicks: 600 records left, ") && told.out.contains(" no-commit-seen"),
         "{}",
         told.out
     );
