@@ -1,6 +1,7 @@
 //! The native commands and the admin daemon.
 
 mod admin;
+mod advice;
 mod any_cluster;
 mod bench;
 mod boards;
