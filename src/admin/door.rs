@@ -21,7 +21,7 @@ use logbus_broker::Broker;
 use logbus_broker::net::Asker;
 use logbus_broker::runtime::logins::{Outcome, Passwords, Refused, Rules, Way};
 use logbus_config::{BrokerConfig, SecurityProtocol};
-use logbus_model::acl::Operation;
+use logbus_model::acl::{Operation, ResourceType};
 use logbus_model::{Principal, TimestampMs, base64_decode};
 
 /// Passwords that are checked at the same time: each takes a core for milliseconds.
@@ -52,12 +52,12 @@ pub(super) struct Guard {
 }
 
 impl Door {
-    /// That of a broker's settings. Without logins, rights of their own are for those who come from elsewhere.
+    /// Creates it from a broker's config. Only a daemon with neither authentication nor an authorizer is open.
     pub(super) fn of(broker: &Arc<Broker>) -> Door {
         let config = &broker.config;
         let Some(door) = config.admin_door() else { return Door::Open };
         let asks = config.admin_asks_for_logins();
-        if !asks && (!broker.access.is_on() || !config.admin_allow_everyone()) {
+        if !asks && !broker.access.is_on() {
             return Door::Open;
         }
         let listener: Arc<str> = door.name.as_str().into();
@@ -71,9 +71,9 @@ impl Door {
         })
     }
 
-    /// Whether somebody may be kept out.
-    pub(super) const fn is_guarded(&self) -> bool {
-        matches!(self, Door::Guarded(_))
+    /// Returns whether callers must authenticate.
+    pub(super) const fn authenticates(&self) -> bool {
+        matches!(self, Door::Guarded(Guard { takes_everybody: false, .. }))
     }
 }
 
@@ -133,6 +133,10 @@ pub(super) async fn admit(State(state): State<AdminState>, mut request: Request,
                 return Problem::new(StatusCode::INTERNAL_SERVER_ERROR, 50002, "nobody knows where this comes from")
                     .into_response();
             };
+            if guard.bypasses_acls(&reached, request.uri().path()) {
+                request.extensions_mut().insert(Caller(state.clone()));
+                return next.run(request).await;
+            }
             match guard.find_out(request.headers(), &reached).await {
                 Ok(Login { principal, ends }) => {
                     AdminState { ends, ..guard.callers.state_of(&state, Asker { principal, peer: reached.from }) }
@@ -141,8 +145,14 @@ pub(super) async fn admit(State(state): State<AdminState>, mut request: Request,
             }
         }
     };
+    let is_anonymous = caller.asker.is_some() && !state.door.authenticates();
     request.extensions_mut().insert(Caller(caller));
-    next.run(request).await
+    let mut response = next.run(request).await;
+    if is_anonymous {
+        // Lists omit what the ACLs hide, so clients need to know whose view they have.
+        response.headers_mut().insert("logbus-principal", HeaderValue::from_static("User:ANONYMOUS"));
+    }
+    response
 }
 
 /// Who somebody is.
@@ -180,6 +190,24 @@ impl Shown {
 }
 
 impl Guard {
+    /// Returns whether a request runs with the broker's own permissions. That takes a daemon on loopback without authentication,
+    /// and either a scrape or `logbus.admin.allow.everyone`.
+    fn bypasses_acls(&self, reached: &Reached, path: &str) -> bool {
+        self.takes_everybody
+            && reached.is_on_loopback
+            && (path == "/metrics" || self.broker.config.admin_allow_everyone())
+    }
+
+    /// Refuses a caller who may not describe a resource.
+    pub(super) fn authorize_describe(&self, asker: &Asker, kind: ResourceType, name: &str) -> Answer<()> {
+        if self.broker.rights(&origin_of(&self.broker, asker)).grant(Operation::Describe, kind, name) {
+            return Ok(());
+        }
+        // Without the name, which the caller may not know.
+        let message = format!("{} is not authorized to describe everything that this request covers", asker.principal);
+        Err(Problem::new(StatusCode::FORBIDDEN, 40301, message))
+    }
+
     fn rules(&self) -> Option<Arc<Rules>> {
         self.broker.logins.of(&self.broker.in_force.load_full(), &self.listener)
     }
@@ -307,23 +335,40 @@ fn check_token(rules: &Rules, token: &str) -> Result<Login, String> {
     Ok(Login { principal, ends: Some(proved.ends) })
 }
 
-/// Finds out whether the daemon of these settings would serve other machines though nobody logs in there, before it starts.
+/// Checks, before the start, who could use an admin daemon that does not authenticate, and logs a warning where that is
+/// accepted.
 ///
 /// # Errors
-/// What is wrong, and what to set.
+/// The problem and a hint, if the daemon would open a secured broker to other machines.
 pub async fn check_openness(config: &BrokerConfig) -> Result<(), (String, String)> {
     let Some((host, port)) = config.admin_listener() else { return Ok(()) };
-    if config.admin_asks_for_logins() || config.admin_allow_everyone() || is_here(host, port).await {
+    if config.admin_asks_for_logins() {
         return Ok(());
     }
     let address = logbus_model::address(if host.is_empty() { "0.0.0.0" } else { host }, port);
-    Err((
-        format!("the admin daemon at {address} would serve whoever reaches this machine: nobody logs in there"),
-        format!(
-            "logbus.admin.listener=SASL_SSL://{address} has the TLS and the logins of the listener SASL_SSL (docs/security.md), \
-             logbus.admin.allow.everyone=true leaves it open"
-        ),
-    ))
+    let has_authorizer = config.authorizer_class_name().is_some_and(|class| !class.is_empty());
+    let (is_local, is_allowed) = (is_here(host, port).await, config.admin_allow_everyone());
+    let hint = format!(
+        "set logbus.admin.listener=SASL_SSL://{address} to use the TLS and authentication of the listener SASL_SSL \
+         (docs/security.md)"
+    );
+    if !is_local && !is_allowed && (has_authorizer || !config.has_no_authentication()) {
+        return Err((
+            format!(
+                "the admin daemon at {address} would accept unauthenticated requests from other machines on a secured broker"
+            ),
+            format!("{hint}, or logbus.admin.allow.everyone=true to leave it open"),
+        ));
+    }
+    let exposure = match (has_authorizer, is_local) {
+        (true, true) if is_allowed => "every user of this machine bypasses the ACLs (logbus.admin.allow.everyone=true)",
+        (true, _) => "its requests are authorized as User:ANONYMOUS",
+        (false, false) => "anyone who can reach it has full access to the cluster",
+        (false, true) if !config.has_no_authentication() => "every user of this machine has full access to the cluster",
+        (false, true) => return Ok(()),
+    };
+    tracing::warn!("the admin daemon at {address} does not authenticate requests: {exposure}; {hint}");
+    Ok(())
 }
 
 /// Whether an address is only for this machine.
@@ -355,7 +400,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn only_loopback_is_open_without_a_word() {
+    async fn only_a_secured_broker_refuses_an_unauthenticated_daemon_that_other_machines_reach() {
         let refused = async |text: &str| {
             let properties = logbus_model::Properties::parse_str(text);
             check_openness(&BrokerConfig::from_properties(&properties).unwrap().0).await.err()
@@ -367,11 +412,19 @@ mod tests {
             "logbus.admin.listener=[::1]:1",
             "logbus.admin.listener=SASL_SSL://:1",
             "logbus.admin.listener=SSL://:1\nssl.client.auth=required",
-            "logbus.admin.listener=:1\nlogbus.admin.allow.everyone=true",
+            "logbus.admin.listener=:1\nlogbus.admin.allow.everyone=true\nauthorizer.class.name=a.B",
+            "logbus.admin.listener=0.0.0.0:8082",
+            "logbus.admin.listener=0.0.0.0:8082\nlisteners=SSL://:9092",
+            "authorizer.class.name=a.B\nlisteners=SASL_SSL://:9092",
         ] {
             assert_eq!(refused(fine).await, None, "{fine}");
         }
-        for open in ["logbus.admin.listener=0.0.0.0:8082", "logbus.admin.listener=SSL://:8082"] {
+        for open in [
+            "logbus.admin.listener=0.0.0.0:8082\nauthorizer.class.name=a.B",
+            "logbus.admin.listener=0.0.0.0:8082\nlisteners=PLAINTEXT://localhost:1,SASL_SSL://:2",
+            "logbus.admin.listener=0.0.0.0:8082\nlisteners=SSL://:1\nssl.client.auth=required",
+            "logbus.admin.listener=SSL://:8082\nlisteners=SASL_SSL://:1",
+        ] {
             let (what, hint) = refused(open).await.unwrap();
             assert!(what.contains("0.0.0.0:8082"), "{what}");
             assert!(hint.contains("SASL_SSL://0.0.0.0:8082") && hint.contains("allow.everyone=true"), "{hint}");

@@ -15,6 +15,7 @@ use super::resource::{Base, Body, Place, Relationship, Resource, yes};
 use super::{AdminState, Caller};
 use logbus_client::{At, Topics};
 use logbus_model::TimestampMs;
+use logbus_model::acl::ResourceType;
 use logbus_ops::groups::reset::{self, Move, Note, ResetTo, Scope};
 use logbus_ops::groups::saved::{self, Restored};
 use logbus_ops::groups::{share, way_back};
@@ -237,9 +238,12 @@ pub(super) async fn undo_reset(
     let Path(path) = path?;
     let (cluster, _) = enter(&state, &base, &path.cluster_id, Topics::None).await?;
     let group = &path.consumer_group_id;
+    // The undo file is shared by all callers, and no broker authorizes reading it.
+    state.authorize_describe(ResourceType::Group, group)?;
     let saved = way_back::last(&state.cluster, group)
         .await?
         .ok_or_else(|| Problem::not_found(format!("No reset of group {group} was made from this daemon's machine.")))?;
+    saved.offsets.iter().try_for_each(|offset| state.authorize_describe(ResourceType::Topic, &offset.topic))?;
     let offsets = saved::diff(&state.cluster, &saved).await?.into_iter().map(OffsetChange::from).collect();
     carry_out(&state, &cluster, path, body.validate_only, offsets, saved::restore(&state.cluster, &saved)).await
 }

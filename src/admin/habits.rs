@@ -10,7 +10,7 @@ use axum::response::{IntoResponse as _, Response};
 use super::Problem;
 use logbus_model::Uuid;
 
-const REQUEST_ID: HeaderName = HeaderName::from_static("x-request-id");
+pub(super) const REQUEST_ID: HeaderName = HeaderName::from_static("x-request-id");
 /// Longer ones are somebody's mistake.
 const LONGEST_ID: usize = 200;
 /// Brokers that hang are found out before; this is for all that adds up.

@@ -14,6 +14,7 @@ use super::error::{Answer, ErrorBody, Problem};
 use super::resource::{Base, Resource};
 use super::{AdminState, Caller};
 use logbus_client::Topics;
+use logbus_model::acl::Operation;
 use logbus_ops::evidence::Evidence;
 use logbus_ops::health::{self as checks, Check, Level, Limits, Look};
 
@@ -43,7 +44,7 @@ pub(super) async fn healthz() -> Json<Health> {
     (status = 200, body = Health), (status = 503, body = ErrorBody)))]
 pub(super) async fn readyz(State(state): State<AdminState>) -> Answer<Json<Health>> {
     // Probes have no login, and addresses of brokers are not for everybody.
-    let tells = !state.door.is_guarded();
+    let tells = !state.door.authenticates();
     let unready = |why: &str| {
         let text = if tells { format!("not ready: {why}") } else { "not ready".to_owned() };
         Problem::new(StatusCode::SERVICE_UNAVAILABLE, 503, text)
@@ -151,6 +152,9 @@ pub(super) async fn judge(
     let found = checks::check(&state.cluster, look, &limits).await?;
     let judged = |check: &&Check| check.level != Level::Unknown;
     let level = found.iter().filter(judged).map(|check| check.level).min().unwrap_or(Level::Unknown);
+    // ACLs hide the problems of what the caller may not describe, so finding none proves nothing.
+    let is_partial_view = state.check_right(Operation::Describe).is_err();
+    let level = if level == Level::Ok && is_partial_view { Level::Unknown } else { level };
     let checks = found.into_iter().map(HealthCheck::from).collect();
     let data = ClusterHealth { cluster_id: own(&path).to_owned(), level: word(level), checks };
     Ok(Json(Resource::new("KafkaClusterHealth", &cluster.only("health"), data)))

@@ -10,6 +10,7 @@ mod client_quotas;
 mod cluster;
 mod cluster_metrics;
 mod configs;
+mod connections;
 mod consumers;
 mod coordinators;
 mod door;
@@ -42,6 +43,7 @@ mod resource;
 mod retries;
 mod routes;
 mod scrape;
+mod server;
 mod topics;
 mod transactions;
 mod users;
@@ -68,7 +70,7 @@ use logbus_broker::Broker;
 use logbus_broker::net::{Asker, connect_in_process};
 use logbus_client::{ClientConfig, Cluster, InProcess};
 use logbus_model::TimestampMs;
-use logbus_model::acl::Operation;
+use logbus_model::acl::{Operation, ResourceType};
 
 /// What the handlers share. Cheap to clone.
 #[derive(Clone)]
@@ -133,6 +135,14 @@ impl AdminState {
     fn check_right(&self, operation: Operation) -> error::Answer<()> {
         match (&*self.door, &self.asker) {
             (Door::Guarded(guard), Some(asker)) => guard.check_right(asker, operation),
+            _ => Ok(()),
+        }
+    }
+
+    /// Refuses a caller who may not describe a resource. It guards data that does not come from a Kafka request of the caller.
+    fn authorize_describe(&self, kind: ResourceType, name: &str) -> error::Answer<()> {
+        match (&*self.door, &self.asker) {
+            (Door::Guarded(guard), Some(asker)) => guard.authorize_describe(asker, kind, name),
             _ => Ok(()),
         }
     }
@@ -204,12 +214,6 @@ pub async fn serve(
         watching.end();
     };
     let keys = state.keys.clone();
-    let service = router(state).into_make_service_with_connect_info::<listen::Reached>();
-    match keys {
-        None => axum::serve(listener, service).with_graceful_shutdown(shutdown).await,
-        Some(keys) => {
-            let listener = listen::TlsListener::new(listener, keys)?;
-            axum::serve(listener, service).with_graceful_shutdown(shutdown).await
-        }
-    }
+    let limits = server::Limits::for_open_files(rustix::process::getrlimit(rustix::process::Resource::Nofile).current);
+    server::run(listener, router(state), keys, limits, shutdown).await
 }

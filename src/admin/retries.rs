@@ -13,6 +13,7 @@ use axum::response::{IntoResponse as _, Response};
 use parking_lot::Mutex;
 
 use super::{Caller, Problem};
+use logbus_model::Principal;
 
 const KEY: HeaderName = HeaderName::from_static("idempotency-key");
 /// Marks an answer that was given before.
@@ -88,7 +89,12 @@ pub(super) async fn once(State(changes): State<Arc<Changes>>, request: Request, 
     };
     let asker = request.extensions().get::<Caller>().and_then(|caller| caller.0.asker.as_ref());
     // In quotes: whatever somebody is called, his key is none of another one's.
-    let who = asker.map(|asker| format!("{:?}", asker.principal.to_string())).unwrap_or_default();
+    let who = asker.map(|asker| {
+        // Anonymous callers differ only by their address, and ACLs may depend on it.
+        let host = (asker.principal == Principal::anonymous()).then(|| asker.peer.ip().to_canonical());
+        format!("{:?} {host:?}", asker.principal.to_string())
+    });
+    let who = who.unwrap_or_default();
     let place = changes.place(&format!("{who} {} {} {key}", request.method(), request.uri()), Instant::now());
     let mut answered = place.lock_owned().await;
     if let Some(before) = answered.clone() {

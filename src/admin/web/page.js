@@ -197,6 +197,7 @@ async function request(path) {
   const login = sessionStorage.getItem(LOGIN);
   if (login) headers.authorization = login;
   const answer = await fetch(path, { headers });
+  document.getElementById("anonymous").hidden = !answer.headers.has("logbus-principal");
   const body = await answer.json().catch(() => ({}));
   const why = body.message ?? `${answer.status} ${answer.statusText}`;
   if (answer.status === 401) throw new NotLoggedIn(why);

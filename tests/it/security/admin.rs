@@ -395,13 +395,13 @@ fn the_page_asks_for_a_login_and_shows_what_that_user_may_see() {
 }
 
 #[test]
-fn a_daemon_that_others_could_reach_without_a_login_keeps_the_broker_from_starting() {
+fn an_unauthenticated_daemon_that_other_machines_could_reach_keeps_a_secured_broker_from_starting() {
     let home = tempfile::tempdir().unwrap();
     let mut command = logbus(["broker", "--listener", "127.0.0.1:0", "--admin-listener", "0.0.0.0:8082", "--data-dir"]);
-    let refused = ran(command.arg(home.path().join("data")).output().unwrap());
+    let refused = ran(command.arg(home.path().join("data")).args(["--override", AUTHORIZER]).output().unwrap());
     assert_eq!(refused.code, 1, "{}{}", refused.out, refused.err);
     for words in
-        ["0.0.0.0:8082 would serve whoever reaches this machine", "SASL_SSL://0.0.0.0:8082", "allow.everyone=true"]
+        ["0.0.0.0:8082 would accept unauthenticated requests", "SASL_SSL://0.0.0.0:8082", "allow.everyone=true"]
     {
         assert!(refused.err.contains(words), "{}", refused.err);
     }

@@ -2,6 +2,7 @@
 
 mod acls;
 mod admin;
+mod anonymous;
 mod audit;
 mod before_login;
 mod clients;

@@ -1,0 +1,94 @@
+//! The admin daemon without authentication: what ACLs leave to `User:ANONYMOUS`, and where it may listen.
+
+use std::io::{BufRead as _, BufReader, Write as _};
+use std::net::TcpStream;
+use std::process::{Command, Stdio};
+
+use super::guarded::{ADMIN, Guarded};
+use crate::support::browser::Tab;
+use crate::support::harness::{Broker, free_port, has_live_broker, logbus_bin, wait_until};
+use crate::support::http::{Answer, ask, cluster, get, request};
+
+const AUTHORIZER: &str = "authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer";
+
+#[test]
+fn with_an_authorizer_unauthenticated_requests_are_anonymous_under_the_acls() {
+    let broker = Guarded::start(&["super.users=User:admin"], &[]);
+    let as_admin = |words: &str, input: &str| {
+        let done = broker.run_as(ADMIN, words, input);
+        assert_eq!(done.code, 0, "{words}: {done:?}");
+    };
+    for topic in ["public", "private"] {
+        as_admin(&format!("topics create {topic}"), "");
+        as_admin(&format!("produce {topic}"), "record");
+        as_admin(&format!("groups reset-offsets {topic}-group --topic {topic} --to-earliest --execute"), "");
+    }
+    as_admin("acls add --topic public --allow User:ANONYMOUS --operation read", "");
+    let authority = format!("127.0.0.1:{}", broker.admin);
+    let call = |method: &str, path: &str, body: &str| -> Answer {
+        ask(&authority, method, path, body, &format!("Host: {authority}\r\n")).unwrap()
+    };
+    let id = call("GET", "/v3/clusters", "").json()["data"][0]["cluster_id"].as_str().unwrap().to_owned();
+    let rest = |method: &str, path: &str, body: &str| call(method, &format!("/v3/clusters/{id}/{path}"), body);
+
+    // The scrape fills the daemon's own cache of lag, which the requests below must not see.
+    assert!(wait_until(|| call("GET", "/metrics", "").body.contains("group=\"private-group\"")));
+    assert_eq!(["/healthz", "/readyz", "/"].map(|path| call("GET", path, "").status), [200; 3]);
+    assert!(rest("GET", "topics/public/partitions/0/records", "").body.contains("record"));
+    for (method, path, body) in [
+        ("GET", "topics/private/partitions/0/records", ""),
+        ("POST", "topics/public/records", r#"{"value":{"type":"STRING","data":"x"}}"#),
+        ("PUT", "users/admin/credentials/SCRAM-SHA-512", r#"{"password":"mine"}"#),
+        ("DELETE", "topics/public", ""),
+        ("GET", "acls", ""),
+        ("GET", "brokers/1/configs", ""),
+        ("GET", "consumer-groups/private-group/lags", ""),
+        ("POST", "consumer-groups/private-group/offsets:undo-reset", "{}"),
+    ] {
+        let response = rest(method, path, body);
+        assert_eq!(response.json()["error_code"], 40301, "{method} {path}: {}", response.body);
+    }
+    assert!(wait_until(|| rest("GET", "picture", "").body.contains("\"public\"")));
+    for path in ["picture", "health?lag=0", "topics", "consumer-groups", "transactions"] {
+        let response = rest("GET", path, "");
+        assert!(response.status < 500 && !response.body.contains("private"), "{path}: {}", response.body);
+    }
+    let picture = rest("GET", "picture", "");
+    assert_ne!(picture.json()["level"], "ok", "it cannot see the whole cluster: {}", picture.body);
+    let health = rest("GET", "health", "");
+    assert_ne!(health.json()["level"], "ok", "it cannot see the whole cluster: {}", health.body);
+
+    let Some(mut tab) = Tab::open("the page of an anonymous user", &format!("http://{authority}/#/topics")) else {
+        return;
+    };
+    tab.shows("public");
+    tab.shows("User:ANONYMOUS");
+}
+
+#[test]
+fn allow_everyone_bypasses_the_acls_on_loopback() {
+    let broker = Broker::with(&[AUTHORIZER, "logbus.admin.allow.everyone=true"]);
+    let topics = format!("{}/topics", cluster(&broker));
+    assert_eq!(request(&broker, "POST", &topics, r#"{"topic_name":"t"}"#).status, 201);
+    assert_eq!(get(&broker, &format!("{topics}/t")).status, 200);
+}
+
+#[test]
+fn half_sent_requests_leave_file_descriptors_for_kafka_clients_and_probes() {
+    let (home, kafka, admin) = (tempfile::tempdir().unwrap(), free_port(), format!("127.0.0.1:{}", free_port()));
+    let mut command = Command::new("sh");
+    command.args(["-c", "ulimit -n 256 && exec \"$@\"", "sh"]).arg(logbus_bin()).args(["broker", "--data-dir"]);
+    command.arg(home.path()).args(["--listener", &format!("127.0.0.1:{kafka}"), "--admin-listener", &admin]);
+    let mut broker = command.stdout(Stdio::piped()).stderr(Stdio::null()).spawn().unwrap();
+    BufReader::new(broker.stdout.take().unwrap()).read_line(&mut String::new()).unwrap();
+    let half_sent =
+        |_| TcpStream::connect(&admin).and_then(|mut stream| stream.write_all(b"GET /hea").map(|()| stream));
+    let held: Vec<_> = (0..300).map_while(|n| half_sent(n).ok()).collect();
+    let probe = ask(&admin, "GET", "/healthz", "", "").map(|response| response.status);
+    let open_files = std::fs::read_dir(format!("/proc/{}/fd", broker.id())).map(Iterator::count);
+    let serves_kafka = wait_until(|| has_live_broker(kafka));
+    broker.kill().unwrap();
+    broker.wait().unwrap();
+    assert_eq!((held.len(), probe.unwrap(), serves_kafka), (300, 200, true));
+    assert!(open_files.unwrap() < 128);
+}
