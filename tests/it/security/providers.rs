@@ -71,6 +71,9 @@ fn brokers_tools_and_profiles_use_the_secret_and_not_its_placeholder() {
         let output = format!("{}{}", refused.out, refused.err);
         assert!(refused.code != 0 && output.contains("cannot resolve ${env:PASSWORD}"), "{words}: {refused:?}");
     }
+    let words = format!("kafka-consumer-perf-test --topic t --num-records 1 --bootstrap-server {address}");
+    let refused = run(&format!("{words} --command-config {at}/client"), &env[1..2]);
+    assert!(refused.err.contains("cannot resolve ${env:PASSWORD}"), "{refused:?}");
     let profile = fs::read_to_string(home.path().join("logbus/profiles/p.properties")).unwrap();
     assert!(profile.contains("PASSWORD}") && !profile.contains(SECRET), "{profile}");
 }

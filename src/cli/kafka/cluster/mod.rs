@@ -324,7 +324,9 @@ fn has_address(servers: &[String]) -> bool {
 /// As Java names a file that is not there.
 pub fn load(file: &str) -> Result<Properties, Failure> {
     let properties = properties_of(file)?;
-    for remark in properties.remarks() {
+    // Some tools report only that they failed to construct a client, so the cause is logged here.
+    let unresolved = properties.resolved().err().map(|error| error.to_string());
+    for remark in properties.remarks().into_iter().chain(unresolved) {
         // A closed standard error is no reason to stop.
         let _ = log4j("WARN", format!("{file}: {remark}"), &mut io::stderr());
     }
