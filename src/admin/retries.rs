@@ -12,6 +12,7 @@ use axum::middleware::Next;
 use axum::response::{IntoResponse as _, Response};
 use parking_lot::Mutex;
 
+use super::server::BodyStatus;
 use super::{Caller, Problem};
 use logbus_model::Principal;
 
@@ -102,10 +103,14 @@ pub(super) async fn once(State(changes): State<Arc<Changes>>, request: Request, 
         response.headers_mut().insert(REPLAYED, HeaderValue::from_static("true"));
         return response;
     }
+    let body = request.extensions().get::<BodyStatus>().cloned().unwrap_or_default();
     // On its own: a client that gave up comes back for this very answer.
     let made = tokio::spawn(async move {
         let now = Answered::read(next.run(request).await).await?;
-        *answered = now.kept().await;
+        // A request that never arrived in full changed nothing, so its retry must run.
+        if !body.is_incomplete() {
+            *answered = now.kept().await;
+        }
         Some(now.response())
     });
     let failed = || Problem::new(StatusCode::INTERNAL_SERVER_ERROR, 50002, "the request failed").into_response();

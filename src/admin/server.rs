@@ -4,8 +4,7 @@ use std::convert::Infallible;
 use std::future::Future;
 use std::io;
 use std::pin::pin;
-use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use axum::Router;
@@ -153,13 +152,30 @@ impl Shared {
     }
 }
 
+/// Whether the body of a request failed to arrive. Every request has it as an extension.
+#[derive(Clone, Default)]
+pub(super) struct BodyStatus(Arc<OnceLock<BodyFailure>>);
+
+#[derive(PartialEq, Eq)]
+enum BodyFailure {
+    TimedOut,
+    Broken,
+}
+
+impl BodyStatus {
+    /// Returns whether the body timed out or broke off.
+    pub(super) fn is_incomplete(&self) -> bool {
+        self.0.get().is_some()
+    }
+}
+
 /// Routes a request, and responds with 408 if its body does not arrive in time.
-async fn respond(router: Router, request: Request<Incoming>, body_timeout: Duration) -> Response {
-    let timed_out = Arc::new(AtomicBool::new(false));
-    let request =
-        request.map(|body| with_deadline(Body::new(body), Instant::now() + body_timeout, Arc::clone(&timed_out)));
+async fn respond(router: Router, mut request: Request<Incoming>, body_timeout: Duration) -> Response {
+    let status = BodyStatus::default();
+    request.extensions_mut().insert(status.clone());
+    let request = request.map(|body| with_deadline(Body::new(body), Instant::now() + body_timeout, status.clone()));
     let Ok(response) = TowerToHyperService::new(router).call(request).await;
-    if !timed_out.load(Ordering::Relaxed) {
+    if status.0.get() != Some(&BodyFailure::TimedOut) {
         return response;
     }
     let message = format!("the request body did not arrive within {} s; nothing was changed", body_timeout.as_secs());
@@ -169,19 +185,20 @@ async fn respond(router: Router, request: Request<Incoming>, body_timeout: Durat
     timeout
 }
 
-fn with_deadline(body: Body, deadline: Instant, timed_out: Arc<AtomicBool>) -> Body {
+fn with_deadline(body: Body, deadline: Instant, status: BodyStatus) -> Body {
     if body.is_end_stream() {
         return body;
     }
-    Body::from_stream(stream::unfold(Some((body.into_data_stream(), timed_out)), move |state| async move {
-        let (mut chunks, timed_out) = state?;
-        match timeout_at(deadline, chunks.next()).await {
-            Ok(chunk) => Some((chunk?, Some((chunks, timed_out)))),
-            Err(elapsed) => {
-                timed_out.store(true, Ordering::Relaxed);
-                Some((Err(axum::Error::new(elapsed)), None))
-            }
-        }
+    Body::from_stream(stream::unfold(Some((body.into_data_stream(), status)), move |state| async move {
+        let (mut chunks, status) = state?;
+        let (failure, error) = match timeout_at(deadline, chunks.next()).await {
+            Ok(None) => return None,
+            Ok(Some(Ok(chunk))) => return Some((Ok(chunk), Some((chunks, status)))),
+            Ok(Some(Err(error))) => (BodyFailure::Broken, error),
+            Err(elapsed) => (BodyFailure::TimedOut, axum::Error::new(elapsed)),
+        };
+        status.0.get_or_init(|| failure);
+        Some((Err(error), None))
     }))
 }
 

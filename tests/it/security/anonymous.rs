@@ -1,13 +1,13 @@
 //! The admin daemon without authentication: what ACLs leave to `User:ANONYMOUS`, and where it may listen.
 
-use std::io::{BufRead as _, BufReader, Write as _};
-use std::net::TcpStream;
+use std::io::{BufRead as _, BufReader, Read as _, Write as _};
+use std::net::{Shutdown, TcpStream};
 use std::process::{Command, Stdio};
 
 use super::guarded::{ADMIN, Guarded};
 use crate::support::browser::Tab;
 use crate::support::harness::{Broker, free_port, has_live_broker, logbus_bin, wait_until};
-use crate::support::http::{Answer, ask, cluster, get, request};
+use crate::support::http::{Answer, ask, cluster, get, request, request_as};
 
 const AUTHORIZER: &str = "authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer";
 
@@ -91,4 +91,16 @@ fn half_sent_requests_leave_file_descriptors_for_kafka_clients_and_probes() {
     broker.wait().unwrap();
     assert_eq!((held.len(), probe.unwrap(), serves_kafka), (300, 200, true));
     assert!(open_files.unwrap() < 128);
+}
+
+#[test]
+fn the_retry_of_a_request_whose_body_broke_off_is_carried_out() {
+    let broker = Broker::start();
+    let (topics, key) = (format!("{}/topics", cluster(&broker)), "Idempotency-Key: one\r\n");
+    let mut stream = TcpStream::connect(broker.admin().trim_start_matches("http://")).unwrap();
+    write!(stream, "POST {topics} HTTP/1.1\r\n{key}Content-Type: application/json\r\nContent-Length: 18\r\n\r\n{{")
+        .unwrap();
+    stream.shutdown(Shutdown::Write).unwrap();
+    let _ = stream.read_to_end(&mut Vec::new());
+    assert_eq!(request_as(&broker, "POST", &topics, r#"{"topic_name":"t"}"#, key).status, 201);
 }
