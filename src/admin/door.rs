@@ -361,10 +361,10 @@ pub async fn check_openness(config: &BrokerConfig) -> Result<(), (String, String
         ));
     }
     let exposure = match (has_authorizer, is_local) {
-        (true, true) if is_allowed => "every user of this machine bypasses the ACLs (logbus.admin.allow.everyone=true)",
+        (true, true) if is_allowed => "any local user bypasses the ACLs (logbus.admin.allow.everyone=true)",
         (true, _) => "its requests are authorized as User:ANONYMOUS",
         (false, false) => "anyone who can reach it has full access to the cluster",
-        (false, true) if !config.has_no_authentication() => "every user of this machine has full access to the cluster",
+        (false, true) if !config.has_no_authentication() => "any local user has full access to the cluster",
         (false, true) => return Ok(()),
     };
     tracing::warn!("the admin daemon at {address} does not authenticate requests: {exposure}; {hint}");

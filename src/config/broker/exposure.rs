@@ -14,7 +14,7 @@ impl BrokerConfig {
     pub fn security_warnings(&self) -> Vec<String> {
         let unmapped = self.unmapped_controller_listeners().map(|listener| {
             format!(
-                "controller listener {listener} accepts unauthenticated PLAINTEXT connections from every user of this machine, \
+                "controller listener {listener} accepts unauthenticated PLAINTEXT connections from any local user, \
                  although other listeners are secured, and Apache Kafka would refuse to start: {}",
                 mapping_advice(listener)
             )
