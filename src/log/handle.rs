@@ -5,6 +5,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use super::catch_up::CatchUp;
 use super::config::LogConfig;
 use super::epochs::LeaderEpochs;
 use super::error::{IoContext, LogError};
@@ -52,6 +53,8 @@ pub struct Log {
     pub(super) has_left_indexes: bool,
     /// Where the log ended before all of it was lost, if it ended behind what is left.
     pub(super) lost_end: Offset,
+    /// The content of `logbus-catch-up`.
+    pub(super) catch_up: Option<CatchUp>,
 }
 
 impl Log {
@@ -161,9 +164,11 @@ impl Log {
         Ok(())
     }
 
-    /// The last stable offset under a high watermark: what read_committed may see up to.
+    /// The last stable offset under a high watermark: what read_committed may see up to. A transaction that began
+    /// below the log start offset holds it at the log start offset.
     pub fn last_stable_offset(&self, high_watermark: Offset) -> Offset {
-        self.producers.first_unstable_offset(high_watermark).map_or(high_watermark, |first| first.min(high_watermark))
+        let first_unstable = self.producers.first_unstable_offset(high_watermark);
+        first_unstable.map_or(high_watermark, |first| first.max(self.start).min(high_watermark))
     }
 
     /// Tells that the high watermark moved, so that ended transactions below it are forgotten.

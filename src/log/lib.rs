@@ -5,6 +5,7 @@
 //! [`producers`] the rules of idempotence and transactions, [`inspect`] the readers for files that nobody writes.
 
 mod append;
+mod catch_up;
 mod compaction;
 mod config;
 mod corruption;
@@ -39,6 +40,7 @@ mod window;
 mod tests;
 
 pub use append::{AppendInfo, AppendOptions, BatchToAppend};
+pub use catch_up::{CatchUp, MAX_REPLICA_WAIT_MS};
 pub use compaction::{Compactable, Compacted, Compaction, CompactionRules, KeyOffsets, Rewritten};
 pub use config::LogConfig;
 pub use dir::{FoundLog, scan_log_dir};

@@ -11,10 +11,11 @@ use std::sync::Arc;
 
 use self::listing::{finish_swaps, list};
 pub(super) use self::listing::{names, remove_all};
+use super::catch_up::{CATCH_UP_FILE, CatchUp};
 use super::config::LogConfig;
 use super::epochs::LeaderEpochs;
 use super::error::{IoContext, LogError, unless_full};
-use super::files::FileKind;
+use super::files::{FileKind, LEADER_EPOCH_FILE};
 use super::handle::Log;
 use super::producers::ProducerStates;
 use super::scan::{LOOKUP_CHUNK, Scanner, Step};
@@ -83,6 +84,7 @@ impl Log {
         if finish_swaps(&dir, &found, &mut report)? {
             found = names(&dir)?;
         }
+        let catch_up = if found.iter().any(|name| name == CATCH_UP_FILE) { CatchUp::read(&dir)? } else { None };
         let listing = list(&dir, found, &mut report)?;
 
         let mut segments: Vec<Segment> = Vec::with_capacity(listing.logs.len().max(1));
@@ -94,9 +96,15 @@ impl Log {
         let epochs = match LeaderEpochs::load(Arc::clone(&dir), spec.clean_shutdown) {
             Ok(epochs) => epochs,
             Err(LogError::Corrupt { reason, .. }) => {
-                report.note(format!("leader-epoch-checkpoint was not readable ({reason}); rebuilt from the batches"));
                 let mut epochs = LeaderEpochs::empty(Arc::clone(&dir));
                 note_epochs(&segments, &mut epochs)?;
+                // Kafka leaves the file empty until the log has its first epoch.
+                let is_unused = epochs.entries().is_empty()
+                    && fs::metadata(dir.join(LEADER_EPOCH_FILE)).is_ok_and(|file| file.len() == 0);
+                if !is_unused {
+                    report
+                        .note(format!("leader-epoch-checkpoint was not readable ({reason}); rebuilt from the batches"));
+                }
                 epochs.write()?;
                 epochs
             }
@@ -124,6 +132,7 @@ impl Log {
             damage: None,
             has_left_indexes: false,
             lost_end: Offset::ZERO,
+            catch_up,
         };
         let recovered = log.recover_segments(&listing, spec, &mut report)?;
         log.settle_offsets(spec, &listing.snapshots, now, &mut report)?;
@@ -174,6 +183,7 @@ impl Log {
             cut_to: None,
             has_left_indexes: false,
             lost_end: Offset::ZERO,
+            catch_up: None,
         }
     }
 

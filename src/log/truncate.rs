@@ -32,7 +32,8 @@ impl Log {
     fn cut(&mut self, offset: Offset, now: TimestampMs) -> Result<(), LogError> {
         self.was_cut(offset);
         let keep = self.segment_index(offset) + 1;
-        for mut segment in self.segments.split_off(keep) {
+        // Newest first, so that a kill leaves no hole in the log.
+        for mut segment in self.segments.split_off(keep).into_iter().rev() {
             remove_all(segment.retire()?)?;
         }
         let config = std::sync::Arc::clone(&self.config);

@@ -105,6 +105,7 @@ impl Log {
             // The marker of a transaction may stand in a later segment than its records.
             txn_indexes: self.segments.iter().filter(|s| s.has_aborted).map(|s| s.path(FileKind::TxnIndex)).collect(),
             producers: producers.collect::<HashMap<_, _>>(),
+            extra_retention_ms: 0,
         })
     }
 }

@@ -25,6 +25,8 @@ pub struct Rewritten {
     /// Its files: none where nothing changed.
     pub(super) kinds: Vec<FileKind>,
     pub(super) has_aborted: bool,
+    /// Whether a transaction marker was removed or given a delete horizon.
+    pub(super) changes_markers: bool,
 }
 
 impl Rewritten {
@@ -101,6 +103,10 @@ impl Log {
     fn put(&mut self, rewritten: &Rewritten, from: usize, now: TimestampMs) -> Result<(), LogError> {
         let range = from..from + rewritten.sources.len();
         self.segments[range.clone()].iter().for_each(Segment::release);
+        if rewritten.changes_markers {
+            // A transaction that is open in an earlier snapshot would never end in a replay that starts there.
+            self.segments[..range.end].iter().try_for_each(|segment| self.remove_snapshot(segment.base))?;
+        }
         let due = now + self.config.file_delete_delay_ms;
         for Rename { from, to, is_old } in rewritten.renames() {
             match fs::rename(&from, &to) {

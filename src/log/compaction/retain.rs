@@ -26,6 +26,8 @@ pub(super) struct Retention<'a> {
     pub(super) keys: &'a KeyOffsets,
     pub(super) producers: &'a HashMap<ProducerId, LastOf>,
     pub(super) now: TimestampMs,
+    /// The latest delete horizon that has expired.
+    pub(super) expired_up_to: TimestampMs,
     /// `delete.retention.ms`.
     pub(super) delete_retention_ms: i64,
 }
@@ -70,7 +72,7 @@ impl Retention<'_> {
             },
             false => false,
         };
-        let is_over = header.delete_horizon().is_some_and(|horizon| horizon <= self.now);
+        let is_over = header.delete_horizon().is_some_and(|horizon| horizon <= self.expired_up_to);
         let are_discarded = if header.is_control() { ends_nothing && is_over } else { transactions.is_aborted(header) };
 
         kept.clear();
@@ -93,7 +95,10 @@ impl Retention<'_> {
                 true => BatchRewriter::new(header, None).finish().map(Left::Some),
             };
         }
-        let begins_to_go = (has_tombstone || ends_nothing) && header.delete_horizon().is_none();
+        // A tombstone's retention starts with the pass that removes the key's older records. If the key table filled up
+        // before this batch, that is a later pass.
+        let is_compacted = header.next_offset() <= self.keys.end();
+        let begins_to_go = (has_tombstone || ends_nothing) && is_compacted && header.delete_horizon().is_none();
         if kept.len() == count && !begins_to_go {
             return Ok(Left::All);
         }

@@ -13,6 +13,7 @@ use super::keys::KeyOffsets;
 use super::replace::Rewritten;
 use super::retain::{LastOf, Left, Retention, Scratch};
 use super::transactions::Transactions;
+use crate::catch_up::MAX_REPLICA_WAIT_MS;
 use crate::config::LogConfig;
 use crate::error::{IoContext, LogError};
 use crate::files::{FileKind, segment_file_name};
@@ -56,6 +57,8 @@ pub struct Compaction {
     pub(super) sources: Vec<Source>,
     pub(super) txn_indexes: Vec<PathBuf>,
     pub(super) producers: HashMap<ProducerId, LastOf>,
+    /// How long tombstones and markers are kept beyond their delete horizon.
+    pub(super) extra_retention_ms: i64,
 }
 
 /// What a compaction came to.
@@ -78,6 +81,12 @@ type Pace<'a> = &'a mut dyn FnMut(usize) -> bool;
 type Visit<'a> = &'a mut dyn FnMut(&LogEntry, &[u8]) -> Result<bool, LogError>;
 
 impl Compaction {
+    /// Keeps tombstones and transaction markers for [`MAX_REPLICA_WAIT_MS`] beyond their delete horizon, for a replica that
+    /// may not have them yet.
+    pub const fn wait_for_replicas(&mut self) {
+        self.extra_retention_ms = MAX_REPLICA_WAIT_MS;
+    }
+
     /// Goes through the log, and has `replace` put what is left of each group of segments in its place. `None` when `pace`
     /// or `replace` said that it is over: what is in place by then stays.
     ///
@@ -96,7 +105,8 @@ impl Compaction {
             return Ok(None);
         }
         let (producers, delete_retention_ms) = (&self.producers, rules.delete_retention_ms);
-        let retention = Retention { keys, producers, now, delete_retention_ms };
+        let expired_up_to = now + -self.extra_retention_ms;
+        let retention = Retention { keys, producers, now, expired_up_to, delete_retention_ms };
         let mut transactions = Transactions::new(aborted);
         let mut done = Compacted { end: keys.end(), keys: keys.len(), ..Compacted::default() };
         for group in self.groups(keys.end()) {
@@ -125,9 +135,7 @@ impl Compaction {
     fn learn(&self, keys: &mut KeyOffsets, aborted: Vec<AbortedTxn>, pace: Pace<'_>) -> Result<bool, LogError> {
         keys.begin(self.first_dirty);
         let new = self.sources.partition_point(|source| source.end <= self.first_dirty);
-        // Of those that ended before, no marker would be met.
-        let from = self.sources.get(new).map_or(self.first_dirty, |source| source.base);
-        let mut transactions = Transactions::new(aborted.into_iter().filter(|txn| txn.last_offset >= from).collect());
+        let mut transactions = Transactions::new(aborted);
         let mut body = Vec::new();
         let mut is_full = false;
         for source in &self.sources[new..] {
@@ -215,6 +223,7 @@ impl Compaction {
                         .judge(header, bytes, transactions, &mut scratch)
                         .map_err(|error| damaged(&path, entry, &error.to_string()))?,
                 };
+                out.changes_markers |= left != Left::All && entry.header.is_some_and(|header| header.is_control());
                 match left {
                     Left::All => written += out.push(entry, bytes)?,
                     Left::Some(batch) => {
@@ -288,6 +297,7 @@ struct Output {
     /// Where the next batch will stand.
     position: u64,
     is_changed: bool,
+    changes_markers: bool,
     is_done: bool,
 }
 
@@ -307,6 +317,7 @@ impl Output {
             buffer: Vec::with_capacity(SCAN_CHUNK),
             position: 0,
             is_changed: false,
+            changes_markers: false,
             is_done: false,
         })
     }
@@ -379,6 +390,7 @@ impl Output {
             size: self.position,
             kinds,
             has_aborted,
+            changes_markers: self.changes_markers,
         }
     }
 }

@@ -48,7 +48,7 @@ fn step() -> impl Strategy<Value = Step> {
     ]
 }
 
-fn config() -> LogConfig {
+pub(super) fn config() -> LogConfig {
     LogConfig {
         segment_bytes: 700,
         index_interval_bytes: 100,
@@ -58,7 +58,7 @@ fn config() -> LogConfig {
     }
 }
 
-const RULES: CompactionRules = CompactionRules {
+pub(super) const RULES: CompactionRules = CompactionRules {
     min_dirty_ratio: 0.0,
     min_lag_ms: 0,
     max_lag_ms: i64::MAX,
@@ -66,7 +66,7 @@ const RULES: CompactionRules = CompactionRules {
 };
 
 /// Compacts what there is, and gives up to where.
-fn compact(log: &mut Log, done: Offset, memory: usize, now: TimestampMs) -> Offset {
+pub(super) fn compact(log: &mut Log, done: Offset, memory: usize, now: TimestampMs) -> Offset {
     let what = log.compactable(done, log.end_offset(), 0, now).unwrap();
     if what.dirty_bytes == 0 {
         return done;
@@ -80,9 +80,9 @@ fn compact(log: &mut Log, done: Offset, memory: usize, now: TimestampMs) -> Offs
 }
 
 /// A record as readers of committed ones see it: offset, key, value.
-type Seen = (i64, u8, Option<Vec<u8>>);
+pub(super) type Seen = (i64, u8, Option<Vec<u8>>);
 
-fn committed(log: &Log) -> Vec<Seen> {
+pub(super) fn committed(log: &Log) -> Vec<Seen> {
     let end = log.last_stable_offset(log.end_offset());
     let mut aborted = log.aborted_transactions(Offset::ZERO, end).unwrap();
     let (mut seen, mut next, mut open) = (Vec::new(), log.start_offset(), Vec::new());
@@ -209,7 +209,7 @@ fn keyed(key: u8, n: usize) -> Vec<u8> {
 }
 
 /// Sixty records of five keys, in many segments.
-fn fill(log: &mut Log) {
+pub(super) fn fill(log: &mut Log) {
     for n in 0..60 {
         append(log, &keyed((n % 5) as u8, n));
     }

@@ -4,7 +4,7 @@
 use std::collections::{HashMap, HashSet};
 
 use crate::txn_index::AbortedTxn;
-use logbus_model::{Offset, ProducerId};
+use logbus_model::ProducerId;
 use logbus_wire::batch::{BatchHeader, ControlRecordType};
 
 /// The transactions of a log up to a batch.
@@ -31,7 +31,7 @@ impl Transactions {
         if !batch.is_transactional() {
             return false;
         }
-        self.meet(batch.last_offset());
+        self.meet(batch);
         if let Some((_, has_batches)) = self.ongoing_aborted.get_mut(&batch.producer_id) {
             *has_batches = true;
             return true;
@@ -42,7 +42,7 @@ impl Transactions {
 
     /// Takes a control batch. Whether it ends nothing that is left.
     pub(super) fn ends_nothing(&mut self, batch: &BatchHeader, kind: ControlRecordType) -> bool {
-        self.meet(batch.last_offset());
+        self.meet(batch);
         match kind {
             ControlRecordType::Abort => match self.ongoing_aborted.remove(&batch.producer_id) {
                 Some((txn, true)) => {
@@ -61,9 +61,14 @@ impl Transactions {
         std::mem::take(&mut self.left)
     }
 
-    fn meet(&mut self, offset: Offset) {
-        while let Some(txn) = self.aborted.pop_if(|txn| txn.first_offset <= offset) {
-            self.ongoing_aborted.entry(txn.producer_id).or_insert((txn, false));
+    /// Advances to a batch. An aborted transaction ends at its last offset even if its marker was not seen: a pass may start
+    /// after the marker, and the producer's later transactions must not count as aborted.
+    fn meet(&mut self, batch: &BatchHeader) {
+        while let Some(txn) = self.aborted.pop_if(|txn| txn.first_offset <= batch.last_offset()) {
+            self.ongoing_aborted.insert(txn.producer_id, (txn, false));
+        }
+        if self.ongoing_aborted.get(&batch.producer_id).is_some_and(|(txn, _)| txn.last_offset < batch.base_offset) {
+            self.ongoing_aborted.remove(&batch.producer_id);
         }
     }
 }

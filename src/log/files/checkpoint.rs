@@ -67,12 +67,12 @@ pub fn render_offsets<'a>(offsets: impl ExactSizeIterator<Item = (&'a TopicParti
     text
 }
 
-/// Reads an offset checkpoint; a missing file is an empty one.
+/// Reads an offset checkpoint. A missing file has no entries, nor has an empty one, which Kafka creates at startup.
 ///
 /// # Errors
 /// [`LogError`] if it cannot be read or is malformed.
 pub fn read_offsets(path: &Path) -> Result<BTreeMap<TopicPartition, Offset>, LogError> {
-    match read(path)? {
+    match read(path)?.filter(|text| !text.is_empty()) {
         None => Ok(BTreeMap::new()),
         Some(text) => parse_offsets(&text).map_err(|reason| LogError::corrupt(path, reason)),
     }
@@ -121,7 +121,7 @@ pub fn write_leader_epochs(path: &Path, epochs: &[(LeaderEpoch, Offset)]) -> Res
 }
 
 /// Reads a file of text; `None` if it is not there. Bytes that are no text are damage, and no fault of the disk.
-pub(super) fn read(path: &Path) -> Result<Option<String>, LogError> {
+pub(crate) fn read(path: &Path) -> Result<Option<String>, LogError> {
     match OPEN_FILES.with_room(|| fs::read(path)) {
         Ok(bytes) => String::from_utf8(bytes).map(Some).map_err(|e| LogError::corrupt(path, e.to_string())),
         Err(e) if e.kind() == std::io::ErrorKind::NotFound => Ok(None),
@@ -141,6 +141,14 @@ mod tests {
         fs::write(&path, b"0\n1\n\xb0 0\n").unwrap();
         assert!(matches!(read_leader_epochs(&path), Err(LogError::Corrupt { .. })));
         assert!(matches!(read_offsets(&path), Err(LogError::Corrupt { .. })));
+    }
+
+    #[test]
+    fn the_empty_checkpoint_that_kafka_creates_has_no_entries() {
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join(CLEANER_OFFSET_CHECKPOINT);
+        fs::write(&path, "").unwrap();
+        assert!(read_offsets(&path).unwrap().is_empty());
     }
 
     #[test]

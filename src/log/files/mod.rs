@@ -12,6 +12,7 @@ mod written;
 
 use atomic::write_over_unsynced;
 pub use atomic::{replace_unsynced, sync_dir, write_atomically, write_over};
+pub(crate) use checkpoint::read as read_text;
 pub use checkpoint::{
     CLEANER_OFFSET_CHECKPOINT, LOG_START_OFFSET_CHECKPOINT, RECOVERY_POINT_CHECKPOINT, REPLICATION_OFFSET_CHECKPOINT,
     parse_leader_epochs, parse_offsets, read_leader_epochs, read_offsets, render_leader_epochs, render_offsets,

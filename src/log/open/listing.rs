@@ -57,7 +57,8 @@ pub(super) fn finish_swaps(dir: &Path, found: &[String], report: &mut RecoveryRe
         let size = fs::metadata(path).at("stat", path)?.len();
         let file = OPEN_FILES.with_room(|| fs::File::open(path)).at("open", path)?;
         let mut scanner = Scanner::new(&file, path, 0, size, LOOKUP_CHUNK);
-        let mut next = *base;
+        // An empty segment also replaces the indexes of the one with its base offset.
+        let mut next = base.next();
         while let Step::Entry(entry) = scanner.next()? {
             next = entry.last_offset.next();
         }

@@ -322,7 +322,7 @@ impl Segment {
         let cut = self.size - position;
         let path = self.path(FileKind::Log);
         if cut > 0 {
-            self.file()?.set_len(position).at("truncate", &path)?;
+            shorten(&*self.file()?, position).at("truncate", &path)?;
         }
         self.size = position;
         self.written_from = self.written_from.min(position);
@@ -424,7 +424,7 @@ impl Segment {
     pub(crate) fn cut_file(&mut self, size: u64) -> Result<(), LogError> {
         let path = self.path(FileKind::Log);
         let file = self.file()?;
-        file.set_len(size).at("truncate", &path)?;
+        shorten(&file, size).at("truncate", &path)?;
         file.sync_all().at("sync", &path)?;
         self.size = size;
         Ok(())
@@ -447,6 +447,15 @@ impl Segment {
         }
         Ok(retired)
     }
+}
+
+/// Truncates a file and keeps its modification time, which shows how long a replica has been away.
+fn shorten(file: &File, size: u64) -> std::io::Result<()> {
+    let modified = file.metadata()?.modified()?;
+    file.set_len(size)?;
+    // Only the file's owner may set the time, and a truncation must not fail for that.
+    let _ = file.set_modified(modified);
+    Ok(())
 }
 
 /// Writes all slices from `at` on, and gives where they end.

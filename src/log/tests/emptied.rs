@@ -156,3 +156,12 @@ fn where_records_are_lost_each_file_that_is_left_tells_the_end() {
         assert_eq!(opened(&emptied("nothing"), spec), ((0, 0), 5));
     }
 }
+
+#[test]
+fn the_empty_epoch_checkpoint_of_a_new_kafka_partition_is_not_reported() {
+    let dir = tempfile::tempdir().unwrap();
+    for name in ["leader-epoch-checkpoint", "00000000000000000000.log"] {
+        std::fs::write(dir.path().join(name), "").unwrap();
+    }
+    assert_eq!(reopen(dir.path(), LogConfig::default(), CLEAN).1.notes, [""; 0]);
+}
