@@ -11,11 +11,12 @@ use tracing::{error, info, warn};
 
 use super::broker::Broker;
 use super::disk_usage::relieve_disks;
+use super::moves::mover::Mover;
 use super::offset_checkpoints::OffsetCheckpoints;
 use super::page_cache::TELL_SOMETIMES;
 use super::partition::Partition;
 use super::pending_maintenance::PartitionKey;
-use super::replicas::log_start_line;
+use super::replicas::{Replicas, log_start_line};
 use logbus_log::files::{Space, keep_reserve, spend_reserve, write_clean_shutdown};
 use logbus_log::{Log, LogError};
 use logbus_model::{Offset, TimestampMs};
@@ -166,17 +167,17 @@ impl<'a> Housekeeper<'a> {
         if self.recovery_points.is_due() {
             self.sync_in_turn(now);
             self.note_all();
-            write_checkpoints(broker, OffsetCheckpoints::write_recovery_points);
-            write_checkpoints(broker, OffsetCheckpoints::write_written);
+            write_checkpoints(&broker.replicas, OffsetCheckpoints::write_recovery_points);
+            write_checkpoints(&broker.replicas, OffsetCheckpoints::write_written);
         }
         if self.high_watermarks.is_due() {
             self.note_all();
-            write_checkpoints(broker, OffsetCheckpoints::write_high_watermarks);
+            write_checkpoints(&broker.replicas, OffsetCheckpoints::write_high_watermarks);
         }
         if self.log_starts.is_due() {
             self.note_all();
-            write_checkpoints(broker, OffsetCheckpoints::write_log_starts);
-            write_checkpoints(broker, OffsetCheckpoints::write_compacted);
+            write_checkpoints(&broker.replicas, OffsetCheckpoints::write_log_starts);
+            write_checkpoints(&broker.replicas, OffsetCheckpoints::write_compacted);
         }
         if self.producers.is_due() {
             each(broker, |partition| {
@@ -212,11 +213,11 @@ impl<'a> Housekeeper<'a> {
         for (topic, index) in due.unmarked {
             let Ok(partition) = replicas.by_id(topic, index) else { continue };
             match partition.mark() {
-                Ok(_) => note(self.broker, &partition),
-                Err(fault) => failed(self.broker, &partition, &fault),
+                Ok(_) => note(&self.broker.replicas, &partition),
+                Err(fault) => failed(&self.broker.replicas, &partition, &fault),
             }
         }
-        write_checkpoints(self.broker, OffsetCheckpoints::write_written);
+        write_checkpoints(&self.broker.replicas, OffsetCheckpoints::write_written);
         self.next_marks = Instant::now() + 10 * began.elapsed();
     }
 
@@ -230,6 +231,10 @@ impl<'a> Housekeeper<'a> {
                 dir.room().ran_out(dir.path());
                 is_one_full = true;
             } else {
+                if dir.room().is_full() {
+                    // Entries that could not be lowered on the full disk must be before appends resume.
+                    broker.replicas.write_lowered(dir);
+                }
                 dir.room().came_back(dir.path());
             }
         }
@@ -271,7 +276,7 @@ impl<'a> Housekeeper<'a> {
     /// Brings the lines of the partitions that moved up to date.
     fn note_all(&self) {
         for (partition, _) in self.stirred.values() {
-            note(self.broker, partition);
+            note(&self.broker.replicas, partition);
         }
     }
 
@@ -285,12 +290,12 @@ impl<'a> Housekeeper<'a> {
             match partition.rest(*seen) {
                 Ok(end) => {
                     // After it came to rest: what moves from there on tells of itself again.
-                    note(broker, partition);
+                    note(&broker.replicas, partition);
                     *seen = end;
                     end.is_some()
                 }
                 Err(fault) => {
-                    failed(broker, partition, &fault);
+                    failed(&broker.replicas, partition, &fault);
                     false
                 }
             }
@@ -317,7 +322,7 @@ fn attempt(broker: &Broker, partition: &Arc<Partition>, task: &impl Fn(&Arc<Part
         && !partition.is_unopened()
         && let Err(fault) = task(partition)
     {
-        failed(broker, partition, &fault);
+        failed(&broker.replicas, partition, &fault);
     }
 }
 
@@ -332,10 +337,10 @@ fn tend_reserve(dir: &Path) {
 }
 
 /// Takes a fault that maintenance met.
-pub(super) fn failed(broker: &Broker, partition: &Partition, fault: &LogError) {
+pub(super) fn failed(replicas: &Replicas, partition: &Partition, fault: &LogError) {
     if fault.is_full() {
         // It is done once there is room.
-        if let Some(dir) = broker.replicas.dirs().at(&partition.log_dir()) {
+        if let Some(dir) = replicas.dirs().at(&partition.log_dir()) {
             dir.room().ran_out(dir.path());
         }
         return;
@@ -348,7 +353,7 @@ pub(super) fn failed(broker: &Broker, partition: &Partition, fault: &LogError) {
     // One that was deleted meanwhile may miss its files; that is no fault of the disk.
     if !partition.is_offline() {
         partition.fault(fault);
-        broker.replicas.partition_failed(partition);
+        replicas.partition_failed(partition);
     }
 }
 
@@ -364,13 +369,16 @@ fn retain(partition: &Partition, now: TimestampMs) -> Result<(), LogError> {
 }
 
 /// Puts where a partition stands into its directory's checkpoints.
-fn note(broker: &Broker, partition: &Partition) {
-    if partition.is_unopened() || partition.is_offline() {
+pub(super) fn note(replicas: &Replicas, partition: &Partition) {
+    if partition.is_unopened() {
         return;
     }
-    // A move to another directory ends under this lock: the lines go where the log is.
+    // Moves and deletions end under this lock, so the entries go where the log is, and never to a later topic of its name.
     let mut inner = partition.lock();
-    let Some(dir) = broker.replicas.dirs().at(&partition.log_dir()).filter(|_| !inner.has_lost_end()) else { return };
+    if partition.is_offline() {
+        return;
+    }
+    let Some(dir) = replicas.dirs().at(&partition.log_dir()).filter(|_| !inner.has_lost_end()) else { return };
     let cut = inner.log.made_mut().and_then(Log::take_cut);
     let log_start = inner.log.made().map_or(Offset::ZERO, log_start_line);
     let mut checkpoints = dir.checkpoints().lock();
@@ -382,14 +390,14 @@ fn note(broker: &Broker, partition: &Partition) {
 }
 
 /// Writes a checkpoint file of every directory, where a line of it changed.
-fn write_checkpoints(broker: &Broker, write: impl Fn(&mut OffsetCheckpoints, &Path) -> Result<(), LogError>) {
-    for dir in broker.replicas.dirs().iter().filter(|dir| !dir.is_offline()) {
+fn write_checkpoints(replicas: &Replicas, write: impl Fn(&mut OffsetCheckpoints, &Path) -> Result<(), LogError>) {
+    for dir in replicas.dirs().iter().filter(|dir| !dir.is_offline()) {
         let written = write(&mut dir.checkpoints().lock(), dir.path());
         if let Err(fault) = written {
             if !fault.is_full() {
                 error!(error = %fault, "cannot write a checkpoint");
             }
-            broker.replicas.judge_fault(dir, &fault);
+            replicas.judge_fault(dir, &fault);
         }
     }
 }
@@ -397,12 +405,18 @@ fn write_checkpoints(broker: &Broker, write: impl Fn(&mut OffsetCheckpoints, &Pa
 /// Closes every log in order and marks the directories clean: the next start scans nothing. A directory with logs that
 /// nobody has looked at since the last stop in disorder is left to the next start, so that a stop does not wait for that.
 pub fn close(broker: &Broker) {
-    let now = TimestampMs::now();
-    let mut unsound = HashSet::new();
     if broker.replicas.dirs().iter().any(|dir| dir.room().is_full()) {
         spend_reserve(&broker.config.metadata_log_dir());
     }
-    for partition in broker.replicas.all() {
+    let epoch = broker.metadata.peek().broker(broker.id).map_or(-1, |registration| registration.epoch);
+    close_logs(&broker.mover, epoch);
+}
+
+/// Closes all logs and their copies, and marks the directories clean for the broker epoch `epoch`.
+pub(super) fn close_logs(mover: &Mover, epoch: i64) {
+    let (replicas, now) = (&*mover.replicas, TimestampMs::now());
+    let mut unsound = HashSet::new();
+    for partition in replicas.all() {
         // What was closed in order before, and not touched since, is so still. What could not be opened is to be looked at
         // again.
         if partition.is_broken() || partition.unopened().is_some_and(|unopened| !unopened.spec.clean_shutdown) {
@@ -413,18 +427,17 @@ pub fn close(broker: &Broker) {
             && let Err(fault) = partition.close_clean(now)
         {
             unsound.insert(partition.log_dir());
-            failed(broker, &partition, &fault);
+            failed(replicas, &partition, &fault);
         }
-        note(broker, &partition);
+        note(replicas, &partition);
     }
-    close_copies(broker, now);
-    write_checkpoints(broker, OffsetCheckpoints::write_recovery_points);
-    write_checkpoints(broker, OffsetCheckpoints::write_written);
-    write_checkpoints(broker, OffsetCheckpoints::write_high_watermarks);
-    write_checkpoints(broker, OffsetCheckpoints::write_log_starts);
-    write_checkpoints(broker, OffsetCheckpoints::write_compacted);
-    let epoch = broker.metadata.peek().broker(broker.id).map_or(-1, |registration| registration.epoch);
-    for dir in broker.replicas.dirs().iter().filter(|dir| !dir.is_offline()) {
+    close_copies(mover, now);
+    write_checkpoints(replicas, OffsetCheckpoints::write_recovery_points);
+    write_checkpoints(replicas, OffsetCheckpoints::write_written);
+    write_checkpoints(replicas, OffsetCheckpoints::write_high_watermarks);
+    write_checkpoints(replicas, OffsetCheckpoints::write_log_starts);
+    write_checkpoints(replicas, OffsetCheckpoints::write_compacted);
+    for dir in replicas.dirs().iter().filter(|dir| !dir.is_offline()) {
         if unsound.contains(dir.path()) {
             info!(dir = %dir.path().display(), "some logs were not checked yet; the next start goes on with that");
             continue;
@@ -436,12 +449,13 @@ pub fn close(broker: &Broker) {
 }
 
 /// Closes the copies that are on their way to another directory: the next start goes on with them.
-fn close_copies(broker: &Broker, now: TimestampMs) {
-    for future in broker.replicas.futures().all() {
-        let Some(dir) = broker.replicas.dirs().at(future.log_dir()).filter(|dir| !dir.is_offline()) else { continue };
-        if let Err(fault) = broker.mover.close(&future, now) {
+fn close_copies(mover: &Mover, now: TimestampMs) {
+    let replicas = &mover.replicas;
+    for future in replicas.futures().all() {
+        let Some(dir) = replicas.dirs().at(future.log_dir()).filter(|dir| !dir.is_offline()) else { continue };
+        if let Err(fault) = mover.close(&future, now) {
             error!(partition = %future.partition().name(), error = %fault, "cannot close the copy of a log");
-            broker.replicas.judge_fault(dir, &fault);
+            replicas.judge_fault(dir, &fault);
         }
     }
 }

@@ -1,5 +1,7 @@
 //! The directories that hold logs (`log.dirs`): each locked, identified, and able to fail alone.
 
+mod tiered;
+
 use std::collections::{HashMap, HashSet};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -9,6 +11,7 @@ use std::time::{Duration, Instant};
 use parking_lot::Mutex;
 use tracing::{error, info, warn};
 
+pub(crate) use self::tiered::refuse_tiered_topics;
 use super::durations::Durations;
 use super::offset_checkpoints::OffsetCheckpoints;
 use super::pending_maintenance::PartitionKey;

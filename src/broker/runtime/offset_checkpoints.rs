@@ -6,11 +6,11 @@ use std::path::Path;
 
 use tracing::warn;
 
-use logbus_log::LogError;
 use logbus_log::files::{
     CLEANER_OFFSET_CHECKPOINT, LOG_START_OFFSET_CHECKPOINT, RECOVERY_POINT_CHECKPOINT, REPLICATION_OFFSET_CHECKPOINT,
     read_offsets, read_written, write_offsets, write_written,
 };
+use logbus_log::{Log, LogError};
 use logbus_model::{Offset, TopicPartition};
 
 /// The lines of one checkpoint file. A partition without a line stands at 0, for Kafka too, so that partitions that
@@ -19,11 +19,13 @@ use logbus_model::{Offset, TopicPartition};
 pub struct CheckpointedOffsets {
     offsets: BTreeMap<TopicPartition, Offset>,
     changed: bool,
+    /// The file has an entry that is higher than the one here.
+    lowered: bool,
 }
 
 impl CheckpointedOffsets {
     fn of(offsets: BTreeMap<TopicPartition, Offset>) -> CheckpointedOffsets {
-        CheckpointedOffsets { offsets, changed: false }
+        CheckpointedOffsets { offsets, changed: false, lowered: false }
     }
 
     /// The offset of a partition.
@@ -33,10 +35,12 @@ impl CheckpointedOffsets {
 
     /// Changes the line of a partition.
     pub fn set(&mut self, name: &TopicPartition, offset: Offset) {
-        if self.get(name) == offset {
+        let before = self.get(name);
+        if before == offset {
             return;
         }
         self.changed = true;
+        self.lowered |= offset < before;
         if offset == Offset::ZERO {
             self.offsets.remove(name);
         } else if let Some(line) = self.offsets.get_mut(name) {
@@ -46,10 +50,15 @@ impl CheckpointedOffsets {
         }
     }
 
+    fn lower(&mut self, name: &TopicPartition, limit: Offset) {
+        self.set(name, self.get(name).min(limit));
+    }
+
     fn retain(&mut self, held: &impl Fn(&TopicPartition) -> bool) {
         let before = self.offsets.len();
         self.offsets.retain(|name, _| held(name));
-        self.changed |= self.offsets.len() != before;
+        self.lowered |= self.offsets.len() != before;
+        self.changed |= self.lowered;
     }
 
     /// Gives the lines to `write` if one changed since the last time that this went well.
@@ -59,7 +68,7 @@ impl CheckpointedOffsets {
     ) -> Result<(), LogError> {
         if self.changed {
             write(&self.offsets)?;
-            self.changed = false;
+            (self.changed, self.lowered) = (false, false);
         }
         Ok(())
     }
@@ -119,6 +128,39 @@ impl OffsetCheckpoints {
             self.compacted.set(name, cut);
         }
         self.compacted.get(name)
+    }
+
+    /// Lowers a partition's entries to what its log has, after it was opened or truncated.
+    pub(crate) fn lower_to(&mut self, name: &TopicPartition, log: &mut Log) {
+        let end = log.end_offset();
+        self.compacted.lower(name, log.take_cut().map_or(end, |cut| cut.min(end)));
+        // If all segments were lost, the other entries are the only record of where the log ended.
+        if log.lost_end() <= end {
+            self.recovery_points.lower(name, log.recovery_point());
+            self.high_watermarks.lower(name, end);
+            self.log_starts.lower(name, log.start_offset());
+            self.written.lower(name, log.marked());
+        }
+    }
+
+    /// Writes the files in which an entry was lowered or removed.
+    pub(crate) fn write_lowered(&mut self, dir: &Path) -> Result<(), LogError> {
+        if self.log_starts.lowered {
+            self.write_log_starts(dir)?;
+        }
+        if self.compacted.lowered {
+            self.write_compacted(dir)?;
+        }
+        if self.recovery_points.lowered {
+            self.write_recovery_points(dir)?;
+        }
+        if self.high_watermarks.lowered {
+            self.write_high_watermarks(dir)?;
+        }
+        if self.written.lowered {
+            self.write_written(dir)?;
+        }
+        Ok(())
     }
 
     /// Brings `cleaner-offset-checkpoint` up to date.

@@ -1,9 +1,13 @@
 //! Which partitions have maintenance due: told by the partitions themselves, so that nobody walks over those at rest.
 
+use std::sync::Weak;
 use std::time::{Duration, Instant};
 
 use parking_lot::{Condvar, Mutex};
 
+use super::partition::Partition;
+use super::replicas::Replicas;
+use logbus_log::Log;
 use logbus_model::{PartitionId, Uuid};
 
 /// A partition by its topic's id and its index.
@@ -29,9 +33,23 @@ struct State {
 pub struct PendingMaintenance {
     state: Mutex<State>,
     wake: Condvar,
+    replicas: Weak<Replicas>,
 }
 
 impl PendingMaintenance {
+    /// Creates the queue for the partitions of `replicas`.
+    pub(super) fn of(replicas: Weak<Replicas>) -> PendingMaintenance {
+        PendingMaintenance { replicas, ..PendingMaintenance::default() }
+    }
+
+    /// Lowers a partition's checkpoints to the log that was just opened. This cannot be queued, because it must be on disk
+    /// before the first append.
+    pub(super) fn opened(&self, partition: &Partition, log: &mut Log) {
+        if let Some(replicas) = self.replicas.upgrade() {
+            replicas.lower_checkpoints(&partition.log_dir(), partition.name(), log);
+        }
+    }
+
     /// Tells of a partition that was at rest and is not any more.
     pub fn stirred(&self, partition: PartitionKey) {
         self.state.lock().due.stirred.push(partition);

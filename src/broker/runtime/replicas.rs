@@ -2,6 +2,7 @@
 //!
 //! Partitions, their flusher, moves and replication know each other by name: each hands a partition to the next.
 
+mod checkpoints;
 mod moving;
 mod removal;
 
@@ -20,7 +21,6 @@ pub use self::moving::log_start_line;
 use super::flusher::{Flusher, SYNCS_AT_ONCE};
 use super::log_dirs::{LogDir, LogDirs};
 use super::moves::Futures;
-use super::offset_checkpoints::CheckpointedOffsets;
 use super::page_cache::PageCacheBound;
 use super::partition::{Background, Home, LogPresence, Partition, PartitionConfig, Unopened};
 use super::pending_maintenance::PendingMaintenance;
@@ -85,7 +85,8 @@ impl Replicas {
     /// No partitions yet; `page_cache` bounds what their logs keep there.
     pub fn new(me: BrokerId, dirs: LogDirs, page_cache: Option<Arc<PageCacheBound>>) -> Arc<Replicas> {
         Arc::new_cyclic(|myself: &Weak<Replicas>| {
-            let (maintenance, proposals) = (Arc::new(PendingMaintenance::default()), Arc::new(IsrProposals::default()));
+            let maintenance = Arc::new(PendingMaintenance::of(Weak::clone(myself)));
+            let proposals = Arc::new(IsrProposals::default());
             let home = |dir: &LogDir| {
                 let replicas = Weak::clone(myself);
                 let on_fault = move |partition: &Partition| {
@@ -216,7 +217,10 @@ impl Replicas {
         let presence = if is_on_disk {
             LogPresence::OnDisk(Unopened { spec, high_watermark })
         } else {
-            // What the checkpoints may say is of an earlier topic of that name.
+            // Any entries belong to an earlier topic of that name, or to a copy that is dealt with when the start ends.
+            if dir.future(&name).is_none() {
+                self.forget_checkpoints(dir, &name);
+            }
             LogPresence::New
         };
         let state = PartitionState::new(self.me, assignment, Offset::ZERO);
@@ -362,52 +366,6 @@ impl Replicas {
             && dir.fail()
         {
             self.fail_partitions_in(dir.path());
-        }
-    }
-
-    /// Brings the checkpoints of a partition down to a log that was cut, before anything is appended to it again: a start
-    /// would take what comes for safe on the disk as far as they say (`truncateTo`, `checkpointRecoveryOffsetsInDir`).
-    pub fn note_cut(&self, partition: &Partition) {
-        let Some(dir) = self.dirs.at(&partition.log_dir()) else { return };
-        let (recovery_point, marked) = {
-            let inner = partition.lock();
-            (inner.log.recovery_point(), inner.log.marked())
-        };
-        let written = {
-            let mut checkpoints = dir.checkpoints().lock();
-            let lower = |checkpoint: &mut CheckpointedOffsets, to| {
-                if to < checkpoint.get(partition.name()) {
-                    checkpoint.set(partition.name(), to);
-                }
-            };
-            lower(&mut checkpoints.recovery_points, recovery_point);
-            lower(&mut checkpoints.written, marked);
-            checkpoints.write_recovery_points(dir.path()).and_then(|()| checkpoints.write_written(dir.path()))
-        };
-        if let Err(fault) = written {
-            error!(error = %fault, "cannot write a checkpoint");
-            self.judge_fault(dir, &fault);
-        }
-    }
-
-    /// Writes down where logs begin whose start was raised to the middle of a segment: what was deleted must not be there
-    /// again after a start. To be called before anybody is told of it.
-    pub fn note_log_starts<'a>(&self, partitions: impl IntoIterator<Item = &'a Partition>) {
-        let mut changed = Vec::new();
-        for partition in partitions {
-            let Some(dir) = self.dirs.at(&partition.log_dir()) else { continue };
-            let line = partition.lock().log.made().map_or(Offset::ZERO, log_start_line);
-            dir.checkpoints().lock().log_starts.set(partition.name(), line);
-            if !changed.contains(&dir.id()) {
-                changed.push(dir.id());
-            }
-        }
-        for dir in changed.into_iter().filter_map(|id| self.dirs.by_id(id)) {
-            let written = dir.checkpoints().lock().write_log_starts(dir.path());
-            if let Err(fault) = written {
-                error!(error = %fault, "cannot write a checkpoint");
-                self.judge_fault(dir, &fault);
-            }
         }
     }
 

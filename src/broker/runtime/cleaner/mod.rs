@@ -7,6 +7,9 @@
 //! another turn.
 
 mod pace;
+mod pass;
+#[cfg(test)]
+mod tests;
 pub mod threads;
 mod turn;
 

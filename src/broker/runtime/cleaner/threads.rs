@@ -9,9 +9,10 @@ use tracing::{error, info};
 use super::super::broker::Broker;
 use super::super::housekeeping::failed;
 use super::super::partition::Partition;
+use super::pass::Pass;
 use super::turn::{Candidate, next};
-use logbus_log::{Compactable, Compacted, Compaction, CompactionRules, KeyOffsets, LogError, Rewritten};
-use logbus_model::{Offset, TimestampMs};
+use logbus_log::{Compactable, Compacted, CompactionRules, KeyOffsets, LogError};
+use logbus_model::TimestampMs;
 
 /// How often the settings are looked at for more threads.
 const LOOK_EVERY: Duration = Duration::from_secs(1);
@@ -48,7 +49,7 @@ fn work(broker: &Broker) -> bool {
     let now = TimestampMs::now();
     let Some((partition, what, rules)) = take(broker, now) else { return rest(broker) };
     let began = Instant::now();
-    let compacted = compact(broker, &partition, &what, &rules, now);
+    let compacted = compact(broker, &Pass { replicas: &broker.replicas, partition: &partition, rules: &rules, now });
     broker.cleaner.taken.lock().remove(&partition.key());
     match compacted {
         Ok(None) => return rest(broker),
@@ -65,7 +66,7 @@ fn work(broker: &Broker) -> bool {
                 error!(partition = %partition.name(), "the log cannot be compacted, and grows, until its damage is mended and the broker started again");
                 broker.cleaner.set_aside.lock().insert(partition.name().clone(), partition.key());
             }
-            failed(broker, &partition, &fault);
+            failed(&broker.replicas, &partition, &fault);
             return rest(broker);
         }
     }
@@ -86,7 +87,8 @@ fn take(broker: &Broker, now: TimestampMs) -> Option<(Arc<Partition>, Compactabl
         if !is_free || broker.cleaner.is_set_aside(&partition) {
             return None;
         }
-        let what = look(broker, &partition, &rules, now)?;
+        let range = Pass { replicas: &broker.replicas, partition: &partition, rules: &rules, now }.range();
+        let what = range.map_err(|fault| failed(&broker.replicas, &partition, &fault)).ok()??;
         Some(Candidate { of: partition, what, rules })
     });
     let Candidate { of, what, rules } = next(candidates, now)?;
@@ -94,55 +96,10 @@ fn take(broker: &Broker, now: TimestampMs) -> Option<(Arc<Partition>, Compactabl
     Some((of, what, rules))
 }
 
-fn look(broker: &Broker, partition: &Partition, rules: &CompactionRules, now: TimestampMs) -> Option<Compactable> {
-    let dir = broker.replicas.dirs().at(&partition.log_dir())?;
-    let found = {
-        let mut inner = partition.lock();
-        let high_watermark = inner.state.high_watermark();
-        let log = inner.log.made_mut()?;
-        // With one segment there is nothing but what is written.
-        if log.segment_count() == 1 {
-            return None;
-        }
-        let cut = log.take_cut();
-        let done = dir.checkpoints().lock().compacted_up_to(partition.name(), cut);
-        log.compactable(done, high_watermark, rules.min_lag_ms, now)
-    };
-    found.map_err(|fault| failed(broker, partition, &fault)).ok()
-}
-
-fn compact(
-    broker: &Broker,
-    partition: &Partition,
-    what: &Compactable,
-    rules: &CompactionRules,
-    now: TimestampMs,
-) -> Result<Option<Compacted>, LogError> {
+fn compact(broker: &Broker, pass: &Pass<'_>) -> Result<Option<Compacted>, LogError> {
     let settings = broker.in_force.load_full();
     let threads = i64::from(settings.log_cleaner_threads().max(1));
     let memory = usize::try_from(settings.log_cleaner_dedupe_buffer_size() / threads).unwrap_or(usize::MAX);
-    let compaction = partition.lock().log.compaction(what)?;
     let mut pace = |bytes| broker.cleaner.pace.spend(bytes, settings.log_cleaner_io_max_bytes_per_second());
-    let mut replace = |rewritten: Rewritten| {
-        if partition.is_offline() { Ok(false) } else { partition.lock().log.replace(&rewritten, now) }
-    };
-    let compacted = compaction.run(&mut KeyOffsets::new(memory), rules, now, &mut pace, &mut replace)?;
-    if let Some(Compacted { end, .. }) = compacted {
-        note(broker, partition, &compaction, end)?;
-    }
-    Ok(compacted)
-}
-
-/// Notes up to where a log is compacted, unless it was cut meanwhile.
-fn note(broker: &Broker, partition: &Partition, compaction: &Compaction, end: Offset) -> Result<(), LogError> {
-    // A move to another directory ends under this lock.
-    let inner = partition.lock();
-    let Some(dir) = broker.replicas.dirs().at(&partition.log_dir()) else { return Ok(()) };
-    if !compaction.is_of(&inner.log) {
-        return Ok(());
-    }
-    let mut checkpoints = dir.checkpoints().lock();
-    checkpoints.compacted.set(partition.name(), end);
-    drop(inner);
-    checkpoints.write_compacted(dir.path())
+    pass.run(&mut KeyOffsets::new(memory), &mut pace)
 }

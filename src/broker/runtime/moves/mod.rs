@@ -46,13 +46,15 @@ struct Work {
     moving: Move,
     /// The copy, once it is opened.
     log: Option<Box<Log>>,
+    /// How often the current log had been truncated at the last step.
+    truncations: Option<u64>,
     /// It took the replica's place, or its files are gone.
     done: bool,
 }
 
 impl FutureReplica {
     fn new(partition: Arc<Partition>, home: Arc<Home>, to: Uuid, path: PathBuf) -> FutureReplica {
-        let work = Mutex::new(Work { moving: Move::new(to), log: None, done: false });
+        let work = Mutex::new(Work { moving: Move::new(to), log: None, truncations: None, done: false });
         let (over, end, size) = (AtomicBool::new(false), AtomicI64::new(0), AtomicU64::new(0));
         FutureReplica { partition, home, to, path, over, end, size, work }
     }

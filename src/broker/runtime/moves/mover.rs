@@ -36,7 +36,7 @@ pub struct Mover {
 }
 
 /// What comes after a step.
-pub(super) enum After {
+pub(in crate::runtime) enum After {
     /// Another, after a pause.
     Again(Duration),
     /// Nothing.
@@ -56,7 +56,7 @@ impl Mover {
     }
 
     /// Does the next thing that is to be done about a copy.
-    pub(super) fn step(&self, future: &FutureReplica) -> After {
+    pub(in crate::runtime) fn step(&self, future: &FutureReplica) -> After {
         let mut work = future.work.lock();
         if future.is_over() || work.done {
             return After::Over;
@@ -98,12 +98,13 @@ impl Mover {
 
     fn advance(&self, future: &FutureReplica, work: &mut Work, now: TimestampMs) -> Result<After, CopyError> {
         let partition = future.partition();
-        let Work { moving, log: slot, done } = work;
+        let Work { moving, log: slot, truncations, done } = work;
         let log = match slot {
             Some(log) => log,
             None => slot.insert(Box::new(self.open(future, now).map_err(CopyError::Copy)?)),
         };
         log.set_config(Arc::clone(&partition.config().log));
+        self.restart_if_stale(future, log, truncations, now).map_err(CopyError::Copy)?;
         let look = partition.look(log)?;
         let seen = Seen {
             current: look.current,
@@ -139,9 +140,39 @@ impl Mover {
             Step::Wait(ms) => return Ok(After::Again(Duration::from_millis(u64::try_from(ms).unwrap_or(0)))),
         }
         if let Some(log) = slot {
+            if matches!(step, Step::Cut(_) | Step::StartOver(_)) {
+                self.replicas.lower_checkpoints(future.log_dir(), partition.name(), log);
+            }
             future.show(log);
         }
         Ok(After::Again(Duration::ZERO))
+    }
+
+    /// Clears a copy that may have records whose tombstones or markers the current log no longer has. The cleaner only
+    /// pauses while a move is active, so it may have passed a copy from an earlier run; and a follower may have fetched a
+    /// more compacted log after a truncation.
+    fn restart_if_stale(
+        &self,
+        future: &FutureReplica,
+        copy: &mut Log,
+        truncations: &mut Option<u64>,
+        now: TimestampMs,
+    ) -> Result<(), LogError> {
+        let partition = future.partition();
+        let current = partition.lock().log.cuts();
+        let is_stale = match truncations.replace(current) {
+            Some(before) => before != current && partition.config().compaction.is_some(),
+            None => {
+                let source = self.replicas.dirs().at(&partition.log_dir());
+                source.is_some_and(|dir| dir.checkpoints().lock().compacted.get(partition.name()) > copy.end_offset())
+            }
+        };
+        if is_stale && copy.size() > 0 {
+            info!(partition = %partition.name(), "restarting the move to another log directory, because the log may have been compacted since it was copied");
+            copy.clear_for_copy(Offset::ZERO, now)?;
+            self.replicas.lower_checkpoints(future.log_dir(), partition.name(), copy);
+        }
+        Ok(())
     }
 
     /// Opens the copy, which a start may have found, or makes it.
@@ -150,7 +181,8 @@ impl Mover {
         let is_new = !future.path().is_dir();
         let config = Arc::clone(&partition.config().log);
         let spec = self.replicas.dirs().at(future.log_dir()).map(|dir| dir.checkpointed(partition.name()).0);
-        let (log, report) = Log::open(future.path(), config, spec.unwrap_or_default(), now)?;
+        let (mut log, report) = Log::open(future.path(), config, spec.unwrap_or_default(), now)?;
+        self.replicas.lower_checkpoints(future.log_dir(), partition.name(), &mut log);
         for note in &report.notes {
             warn!(partition = %partition.name(), dir = %future.path().display(), "recovery: {note}");
         }

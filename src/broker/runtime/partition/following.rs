@@ -1,5 +1,7 @@
 //! A partition that follows: what its leader's answers do to its log.
 
+mod catch_up;
+
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -7,7 +9,7 @@ use tracing::{error, info, warn};
 
 use super::{Inner, Partition, off_the_worker};
 use crate::runtime::page_cache::TELL_EVERY;
-use logbus_log::{AppendError, BatchToAppend, Log, LogError};
+use logbus_log::{AppendError, BatchToAppend, CatchUp, Log, LogError};
 use logbus_model::{ErrorCode, LeaderEpoch, Offset, TimestampMs};
 use logbus_state::replication::{Action, AppendFailure, FetchAnswer, FollowerState, Position};
 use logbus_wire::batch::{BatchError, BatchHeader, batches, validate_crc};
@@ -158,6 +160,11 @@ impl Partition {
             Ok(batches) if !batches.is_empty() && self.check_room().is_err() => {
                 return (self.wait_for_room(state, now, backoff_ms), false);
             }
+            Ok(batches) if inner.config.compaction.is_some() => match self.clear_if_stale(inner, answer, &batches) {
+                Ok(true) => return (self.after_truncation(inner, state), false),
+                Ok(false) => self.append_batches(inner, &batches, TimestampMs::now()),
+                Err(fault) => Err(AppendError::Log(fault)),
+            },
             Ok(batches) => self.append_batches(inner, &batches, TimestampMs::now()),
             Err(error) => Err(AppendError::Batch(error)),
         };
@@ -223,6 +230,11 @@ impl Partition {
             inner.high_watermark_moved(0);
             self.stir(inner);
         }
+        if end >= answer.high_watermark
+            && let Some(log) = inner.log.made_mut()
+        {
+            log.set_catch_up(None)?;
+        }
         let start = answer.log_start.min(inner.state.high_watermark());
         if start > inner.log.start_offset() {
             inner.log.delete_records(start)?;
@@ -254,16 +266,21 @@ impl Partition {
         } else {
             info!(partition = %self.name(), from = %before, to = %at, "the log is cut to where its leader's begins to differ");
         }
+        // A log that is cut again and again must not keep the broker busy.
+        if inner.log.end_offset() == before {
+            state.delay(now, backoff_ms.min(10));
+        }
+        self.after_truncation(inner, state)
+    }
+
+    /// Updates the partition and its fetch position after the log was truncated.
+    fn after_truncation(&self, inner: &mut Inner, state: &mut FollowerState) -> Followed {
         let (start, end) = (inner.log.start_offset(), inner.log.end_offset());
         inner.commits.truncated(end);
         inner.state.clamp(start, end);
         inner.waiters.wake_fetches();
         self.stir(inner);
         state.truncated(&inner.log);
-        // A log that is cut again and again must not keep the broker busy.
-        if end == before {
-            state.delay(now, backoff_ms.min(10));
-        }
         Followed::Cut
     }
 
@@ -292,16 +309,15 @@ impl Partition {
     fn cut_damage(&self, inner: &mut Inner, state: &mut FollowerState, now: TimestampMs) -> Option<Followed> {
         let from = inner.log.made().and_then(Log::damaged).filter(|_| !inner.state.is_in_sync())?;
         let before = inner.log.end_offset();
-        if let Err(fault) = inner.log.truncate_to(from, TimestampMs::now()) {
+        // The other replicas did not keep the tombstones of a range that this one already had.
+        let catch_up = inner.config.compaction.map(|_| CatchUp::Unverified);
+        if let Err(fault) =
+            inner.log.set_catch_up(catch_up).and_then(|()| inner.log.truncate_to(from, TimestampMs::now()))
+        {
             return Some(self.failed(inner, state, &fault, now));
         }
         warn!(partition = %self.name(), %from, to = %before, "what was found damaged is fetched anew from the leader");
-        let (start, end) = (inner.log.start_offset(), inner.log.end_offset());
-        inner.commits.truncated(end);
-        inner.state.clamp(start, end);
-        self.stir(inner);
-        state.truncated(&inner.log);
-        Some(Followed::Cut)
+        Some(self.after_truncation(inner, state))
     }
 
     fn failed(&self, inner: &mut Inner, state: &mut FollowerState, fault: &LogError, now: TimestampMs) -> Followed {

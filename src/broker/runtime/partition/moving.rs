@@ -230,6 +230,8 @@ fn ready(inner: &Inner, copy: &mut Log, now: TimestampMs) -> Result<(), LogError
     }
     if let Some(current) = inner.log.made() {
         copy.take_producers_of(current);
+        let is_catching_up = inner.config.compaction.is_some() && !inner.state.is_in_sync();
+        copy.set_catch_up(if is_catching_up { current.catch_up()? } else { None })?;
     }
     copy.mark()
 }

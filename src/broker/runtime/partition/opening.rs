@@ -9,7 +9,7 @@ use tracing::{error, warn};
 use super::condition::Event;
 use super::{Inner, Partition, Unopened};
 use logbus_log::files::{read_partition_metadata, stray_dir_name};
-use logbus_log::{Log, LogConfig, LogError, RecoverySpec};
+use logbus_log::{CatchUp, Log, LogConfig, LogError, RecoverySpec};
 use logbus_model::{ErrorCode, Offset, TimestampMs};
 use logbus_state::group_commit::GroupCommit;
 
@@ -29,7 +29,10 @@ impl Partition {
             (unopened, inner.log.path(), Arc::clone(&inner.config.log))
         };
         let now = TimestampMs::now();
-        let opened = self.try_open(&path, config, &unopened, now);
+        let mut opened = self.try_open(&path, config, &unopened, now);
+        if let Ok(log) = &mut opened {
+            self.background.maintenance.opened(self, log);
+        }
         let inner = &mut *self.inner.lock();
         match opened {
             Ok(log) => {
@@ -104,7 +107,14 @@ impl Partition {
         let unopened = Unopened { spec, high_watermark: Offset::ZERO };
         let now = TimestampMs::now();
         // As long as the log is large: neither the controller's word nor the leader's other work may wait for it.
-        match off_the_worker(|| self.try_open(&path, config, &unopened, now)) {
+        let open = || {
+            let mut log = self.try_open(&path, config, &unopened, now)?;
+            if self.config().compaction.is_some() && log.has_dir() {
+                log.set_catch_up(Some(CatchUp::Unverified))?;
+            }
+            Ok::<_, LogError>(log)
+        };
+        match off_the_worker(open) {
             Ok(log) => {
                 warn!(partition = %self.name, end = %log.end_offset(), "the log was opened up to where it is sound; the rest is fetched from the leader");
                 // No sync of the former log may end after this; nor does one that failed count any more.

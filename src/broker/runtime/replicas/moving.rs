@@ -90,7 +90,7 @@ impl Replicas {
     pub fn new_copy(&self, name: &TopicPartition, to: &LogDir) -> Option<PathBuf> {
         let dir_name = files::future_dir_name(name)?;
         // Lines of an earlier life of the partition in that directory say nothing of the copy.
-        to.checkpoints().lock().forget(name);
+        self.forget_checkpoints(to, name);
         Some(to.path().join(dir_name))
     }
 
@@ -128,6 +128,7 @@ impl Replicas {
         let Some(dir) = self.dirs.at(future.log_dir()) else { return Ok(()) };
         let mut checkpoints = dir.checkpoints().lock();
         checkpoints.high_watermarks.set(future.partition().name(), high_watermark);
+        checkpoints.write_compacted(dir.path())?;
         checkpoints.write_log_starts(dir.path())?;
         checkpoints.write_recovery_points(dir.path())?;
         checkpoints.write_written(dir.path())?;
@@ -142,15 +143,7 @@ impl Replicas {
         }
         let Some(dir) = self.dirs.at(from) else { return };
         dir.count(-1);
-        let written = {
-            let mut checkpoints = dir.checkpoints().lock();
-            checkpoints.forget(partition.name());
-            checkpoints.write_recovery_points(dir.path()).and_then(|()| checkpoints.write_written(dir.path()))
-        };
-        if let Err(fault) = written {
-            error!(error = %fault, "cannot write a checkpoint");
-            self.judge_fault(dir, &fault);
-        }
+        self.forget_checkpoints(dir, partition.name());
     }
 
     /// Has nothing more done about a copy, whose files stay.
@@ -168,6 +161,9 @@ impl Replicas {
                 let held = self.by_name(name.topic.as_str(), name.partition);
                 let Some(copy) = dir.claim_future(&name) else { continue };
                 let of = files::read_partition_metadata(&copy);
+                if !dir.partition_path(&name).is_dir() {
+                    self.forget_checkpoints(dir, &name);
+                }
                 if matches!((&held, &of), (Ok(held), Ok(Some(id))) if held.topic_id() == *id) {
                     warn!(partition = %name, dir = %copy.display(), "the copy of a log that is not here was left alone");
                     continue;

@@ -1,0 +1,213 @@
+//! Refuses to take over log directories whose topics have records in Kafka's tiered storage.
+//!
+//! logbus cannot read remote segments, and opening such a log would trim the leader epochs that Kafka needs to find them.
+//! The check only reads, and runs before the directories are locked or changed.
+
+use std::collections::{BTreeSet, HashMap};
+use std::fs;
+use std::path::{Path, PathBuf};
+
+use bytes::Bytes;
+use tracing::warn;
+
+use logbus_config::BrokerConfig;
+use logbus_log::LogError;
+use logbus_log::files::{FileKind, parse_dir_name, parse_file_name, segment_file_name};
+use logbus_log::inspect::{SegmentReader, SegmentStep};
+use logbus_log::storage::{CheckpointRecord, METADATA_DIR, checkpoints_in, read_checkpoint};
+use logbus_model::{Offset, Uuid};
+use logbus_state::metadata::ConfigKind;
+use logbus_wire::compression::DEFAULT_DECOMPRESSED_LIMIT;
+use logbus_wire::records::metadata::MetadataRecord;
+
+/// Kafka creates this in a log directory when tiered storage is enabled.
+const INDEX_CACHE: &str = "remote-log-index-cache";
+
+/// Returns the reason not to start, if this node has a replica of a topic with `remote.storage.enable=true`.
+pub(crate) fn refuse_tiered_topics(config: &BrokerConfig) -> Result<(), String> {
+    let is_enabled = config.raw("remote.log.storage.system.enable").is_some_and(is_true);
+    check(&config.log_dirs(), &config.metadata_log_dir(), is_enabled)
+}
+
+fn check(log_dirs: &[PathBuf], metadata_dir: &Path, is_enabled: bool) -> Result<(), String> {
+    let names: Vec<String> = log_dirs.iter().flat_map(|dir| file_names(dir)).collect();
+    // Early versions of logbus accepted the topic config, to no effect, and their directories must still open. This also
+    // spares an ordinary restart a second read of the metadata log.
+    let was_logbus = names.iter().any(|name| name.starts_with("logbus-"));
+    if was_logbus && !is_enabled && !names.iter().any(|name| name == INDEX_CACHE) {
+        return Ok(());
+    }
+    let partitions = names.iter().filter_map(|name| parse_dir_name(name));
+    let local: BTreeSet<String> = partitions.map(|(partition, _)| partition.topic.as_str().to_owned()).collect();
+    let mut topics = Topics::default();
+    if let Err(error) = topics.read(&metadata_dir.join(METADATA_DIR)) {
+        // Opening the metadata log repairs the damage or fails the start.
+        warn!(%error, "the check for topics with tiered storage covers only part of the metadata log");
+    }
+    let tiered: Vec<&str> = topics.tiered.intersection(&local).map(String::as_str).collect();
+    if tiered.is_empty() {
+        return Ok(());
+    }
+    Err(format!(
+        "logbus does not support tiered storage, and these topics have remote.storage.enable=true: {}. Their remote records \
+         would become unreadable, so nothing was changed. Start Apache Kafka on these directories again and copy the records \
+         that you need to topics without tiered storage. Then delete the tiered topics, or set remote.storage.enable=false \
+         and remote.log.delete.on.disable=true on them, which deletes their remote records",
+        tiered.join(", ")
+    ))
+}
+
+fn is_true(value: &str) -> bool {
+    value.trim().eq_ignore_ascii_case("true")
+}
+
+/// Lists a directory. One that cannot be read is reported when the log directories are opened.
+fn file_names(dir: &Path) -> impl Iterator<Item = String> + use<> {
+    fs::read_dir(dir).into_iter().flatten().flatten().filter_map(|entry| entry.file_name().into_string().ok())
+}
+
+/// The part of the cluster metadata that the check needs.
+#[derive(Default)]
+struct Topics {
+    names: HashMap<Uuid, String>,
+    tiered: BTreeSet<String>,
+}
+
+impl Topics {
+    /// Applies the newest snapshot and the log after it.
+    fn read(&mut self, dir: &Path) -> Result<(), LogError> {
+        let mut from = Offset::ZERO;
+        if let Some((name, path)) = checkpoints_in(dir)?.pop() {
+            from = name.end;
+            read_checkpoint(&path, |record| match record {
+                CheckpointRecord::Data(value) => self.apply(&path, value),
+                CheckpointRecord::Control(..) => Ok(()),
+            })?;
+        }
+        let segment = |name: String| match parse_file_name(&name) {
+            Some((base, FileKind::Log, "")) => Some(base),
+            _ => None,
+        };
+        let bases: BTreeSet<Offset> = file_names(dir).filter_map(segment).collect();
+        let first = bases.range(..=from).next_back().copied().unwrap_or(from);
+        bases
+            .range(first..)
+            .try_for_each(|base| self.read_segment(&dir.join(segment_file_name(*base, FileKind::Log)), from))
+    }
+
+    fn read_segment(&mut self, path: &Path, from: Offset) -> Result<(), LogError> {
+        let mut reader = SegmentReader::open(path)?;
+        while let SegmentStep::Batch(batch) = reader.next_batch()? {
+            let is_control = batch.entry.header.is_some_and(|header| header.is_control());
+            if !batch.is_valid || is_control || batch.entry.last_offset < from {
+                continue;
+            }
+            let loaded = reader.load(&batch, DEFAULT_DECOMPRESSED_LIMIT)?.map_err(|error| corrupt(path, &error))?;
+            for record in loaded.records().into_iter().flatten() {
+                let record = record.map_err(|error| corrupt(path, &error))?;
+                if let Some(value) = record.value.filter(|_| record.offset >= from) {
+                    self.apply(path, value)?;
+                }
+            }
+        }
+        Ok(())
+    }
+
+    fn apply(&mut self, path: &Path, value: &[u8]) -> Result<(), LogError> {
+        match MetadataRecord::from_value(Bytes::copy_from_slice(value)).map_err(|error| corrupt(path, &error))?.0 {
+            MetadataRecord::TopicRecord(topic) => drop(self.names.insert(topic.topic_id, topic.name)),
+            MetadataRecord::RemoveTopicRecord(topic) => {
+                if let Some(name) = self.names.remove(&topic.topic_id) {
+                    self.tiered.remove(&name);
+                }
+            }
+            MetadataRecord::ConfigRecord(config)
+                if config.resource_type == ConfigKind::Topic.code() && config.name == "remote.storage.enable" =>
+            {
+                if config.value.as_deref().is_some_and(is_true) {
+                    self.tiered.insert(config.resource_name);
+                } else {
+                    self.tiered.remove(&config.resource_name);
+                }
+            }
+            _ => {}
+        }
+        Ok(())
+    }
+}
+
+fn corrupt(path: &Path, reason: &dyn std::fmt::Display) -> LogError {
+    LogError::Corrupt { path: path.to_owned(), reason: reason.to_string() }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use logbus_log::storage::{CheckpointName, CheckpointWriter, CommitCheckpoint};
+    use logbus_model::{LeaderEpoch, TimestampMs};
+    use logbus_wire::batch::{BatchBuilder, BuilderOptions, RecordToWrite};
+    use logbus_wire::records::metadata::{ConfigRecord, RemoveTopicRecord, TopicRecord};
+
+    fn created() -> MetadataRecord {
+        MetadataRecord::TopicRecord(TopicRecord { name: "clicks".to_owned(), topic_id: Uuid(7) })
+    }
+
+    fn tiered(value: &str) -> MetadataRecord {
+        MetadataRecord::ConfigRecord(ConfigRecord {
+            resource_type: ConfigKind::Topic.code(),
+            resource_name: "clicks".to_owned(),
+            name: "remote.storage.enable".to_owned(),
+            value: Some(value.to_owned()),
+        })
+    }
+
+    /// A log directory with a replica of `clicks`, and a metadata log of these records.
+    fn directory(records: &[MetadataRecord]) -> tempfile::TempDir {
+        let dir = tempfile::tempdir().unwrap();
+        for name in ["clicks-0", METADATA_DIR] {
+            fs::create_dir(dir.path().join(name)).unwrap();
+        }
+        let mut batch = BatchBuilder::new(BuilderOptions::default());
+        for record in records {
+            batch.append(&RecordToWrite { value: Some(&record.to_value(0)), ..RecordToWrite::default() });
+        }
+        let segment = dir.path().join(METADATA_DIR).join(segment_file_name(Offset::ZERO, FileKind::Log));
+        fs::write(segment, batch.build().unwrap()).unwrap();
+        dir
+    }
+
+    fn refusal(dir: &tempfile::TempDir, is_enabled: bool) -> Option<String> {
+        check(&[dir.path().to_owned()], dir.path(), is_enabled).err()
+    }
+
+    #[test]
+    fn a_tiered_topic_stops_the_start_until_it_is_deleted_or_no_longer_tiered() {
+        assert!(refusal(&directory(&[created(), tiered("true")]), false).unwrap().contains("=true: clicks."));
+        assert_eq!(refusal(&directory(&[created(), tiered("true"), tiered("false")]), true), None);
+        let removed = MetadataRecord::RemoveTopicRecord(RemoveTopicRecord { topic_id: Uuid(7) });
+        assert_eq!(refusal(&directory(&[created(), tiered("true"), removed, created()]), true), None);
+    }
+
+    #[test]
+    fn a_tiered_topic_is_found_in_a_snapshot() {
+        let dir = directory(&[created(), tiered("false")]);
+        let name = CheckpointName { end: Offset(3), epoch: LeaderEpoch(1) };
+        let path = dir.path().join(METADATA_DIR).join(name.file_name());
+        let mut snapshot = CheckpointWriter::create(&path, name.epoch, TimestampMs(0), TimestampMs(0)).unwrap();
+        for record in [created(), tiered("true")] {
+            snapshot.record(&record.to_value(0)).unwrap();
+        }
+        snapshot.finish(CommitCheckpoint::Durable).unwrap();
+        assert!(refusal(&dir, false).is_some());
+    }
+
+    #[test]
+    fn a_config_that_an_earlier_logbus_accepted_stops_the_start_only_after_kafka_used_tiered_storage() {
+        let dir = directory(&[created(), tiered("true")]);
+        fs::write(dir.path().join(logbus_log::files::WRITTEN_CHECKPOINT), "").unwrap();
+        assert_eq!(refusal(&dir, false), None);
+        assert!(refusal(&dir, true).is_some());
+        fs::create_dir(dir.path().join(INDEX_CACHE)).unwrap();
+        assert!(refusal(&dir, false).is_some());
+    }
+}

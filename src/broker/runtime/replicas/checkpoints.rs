@@ -1,0 +1,75 @@
+//! Keeps checkpoint files from describing records that a log no longer has.
+//!
+//! Entries are keyed by topic name and partition. One that is too high must be lowered on disk before the next append: after
+//! a kill it would apply to the new records, which recovery and the cleaner would then skip.
+
+use std::path::Path;
+
+use tracing::error;
+
+use super::{Replicas, log_start_line};
+use crate::runtime::log_dirs::LogDir;
+use crate::runtime::partition::Partition;
+use logbus_log::{Log, LogError};
+use logbus_model::{Offset, TopicPartition};
+
+impl Replicas {
+    /// Lowers the checkpoints of a partition whose log was truncated. Call it before anything is appended again.
+    pub fn note_cut(&self, partition: &Partition) {
+        let mut inner = partition.lock();
+        let Some(dir) = self.dirs.at(&partition.log_dir()).filter(|_| !partition.is_gone()) else { return };
+        if let Some(log) = inner.log.made_mut() {
+            dir.checkpoints().lock().lower_to(partition.name(), log);
+        }
+        drop(inner);
+        self.write_lowered(dir);
+    }
+
+    /// Lowers the checkpoints in `log_dir` to a log that was just opened or truncated, and that nobody else can append to.
+    pub(crate) fn lower_checkpoints(&self, log_dir: &Path, name: &TopicPartition, log: &mut Log) {
+        let Some(dir) = self.dirs.at(log_dir) else { return };
+        dir.checkpoints().lock().lower_to(name, log);
+        self.write_lowered(dir);
+    }
+
+    /// Removes the entries of a partition that has no log in `dir`.
+    pub(super) fn forget_checkpoints(&self, dir: &LogDir, name: &TopicPartition) {
+        dir.checkpoints().lock().forget(name);
+        self.write_lowered(dir);
+    }
+
+    /// Writes the checkpoint files that have an entry that is too high.
+    pub(crate) fn write_lowered(&self, dir: &LogDir) {
+        let written = dir.checkpoints().lock().write_lowered(dir.path());
+        self.check_written(dir, written);
+    }
+
+    /// Writes down where logs begin whose start was raised to the middle of a segment: what was deleted must not be there
+    /// again after a start. To be called before anybody is told of it.
+    pub fn note_log_starts<'a>(&self, partitions: impl IntoIterator<Item = &'a Partition>) {
+        let mut changed = Vec::new();
+        for partition in partitions {
+            // The lock keeps a move or a deletion from ending meanwhile.
+            let inner = partition.lock();
+            let Some(dir) = self.dirs.at(&partition.log_dir()).filter(|_| !partition.is_gone()) else { continue };
+            let line = inner.log.made().map_or(Offset::ZERO, log_start_line);
+            dir.checkpoints().lock().log_starts.set(partition.name(), line);
+            if !changed.contains(&dir.id()) {
+                changed.push(dir.id());
+            }
+        }
+        for dir in changed.into_iter().filter_map(|id| self.dirs.by_id(id)) {
+            let written = dir.checkpoints().lock().write_log_starts(dir.path());
+            self.check_written(dir, written);
+        }
+    }
+
+    fn check_written(&self, dir: &LogDir, written: Result<(), LogError>) {
+        if let Err(fault) = written {
+            if !fault.is_full() {
+                error!(error = %fault, "cannot write a checkpoint");
+            }
+            self.judge_fault(dir, &fault);
+        }
+    }
+}
