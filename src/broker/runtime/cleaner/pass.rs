@@ -51,8 +51,12 @@ impl Pass<'_> {
             let is_outdated = !keeps_tombstones && has_replica_outside_isr(&inner);
             if is_outdated || self.is_paused() { Ok(false) } else { inner.log.replace(&rewritten, now) }
         };
-        let compacted =
-            compaction.run(keys, rules, now, &mut |bytes| pace(bytes) && !self.is_paused(), &mut replace)?;
+        let compacted = compaction.run(keys, rules, now, &mut |bytes| pace(bytes) && !self.is_paused(), &mut replace);
+        let compacted = match compacted {
+            // The files changed under the pass, so the error is no evidence of damage or of a failed disk.
+            Err(_) if partition.is_gone() || !compaction.is_of(&partition.lock().log) => None,
+            result => result?,
+        };
         let compacted = compacted.filter(|compacted| compacted.end > range.first_dirty);
         if let Some(Compacted { end, .. }) = compacted {
             self.checkpoint(&compaction, end)?;

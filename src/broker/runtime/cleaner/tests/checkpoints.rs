@@ -78,3 +78,15 @@ fn a_pass_over_a_deleted_topic_leaves_no_checkpoint_for_its_successor() {
         assert_eq!(stored(&node)[0] == 0, partition.is_gone(), "at {at}");
     }
 }
+
+#[test]
+fn a_truncation_during_a_pass_is_not_a_disk_failure_and_leaves_no_checkpoint() {
+    let mut node = Node::new(1, assignment(1, 0, &[1], &[1]));
+    (0..3).for_each(|_| node.fill_segment());
+    let (replicas, partition) = (Arc::clone(node.replicas()), Arc::clone(node.partition()));
+    clean(&replicas, &partition, NOW, LARGE_KEY_TABLE, &mut || {
+        node.truncate(Offset(7));
+        true
+    });
+    assert_eq!(stored(&node)[0], 0);
+}

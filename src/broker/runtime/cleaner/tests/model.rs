@@ -13,6 +13,7 @@ use logbus_state::partition::Isolation;
 
 const DEFAULT_CASES: u32 = 150;
 const PRODUCERS: i64 = 2;
+const KEYS: std::ops::Range<u8> = 1..12;
 
 /// Steps that name an offset choose it by an index into the valid ones.
 #[derive(Clone, Debug)]
@@ -24,8 +25,12 @@ enum Step {
         records: Vec<(u8, bool)>,
     },
     EndTransaction(i64),
+    /// Several short transactions of one producer, each with its outcome, key, and whether that has a value.
+    Transactions(i64, Vec<(bool, u8, bool)>),
     /// Ends all transactions, fills a segment and replicates it, so that the cleaner has work.
     Settle,
+    /// Settles and cleans until tombstones and markers have expired.
+    Expire,
     Replicate(usize),
     DeleteRecords(usize),
     Retention,
@@ -54,17 +59,19 @@ enum Step {
 
 /// The steps that can happen during a cleaner pass.
 fn concurrent_step() -> impl Strategy<Value = Step> {
-    let records = prop::collection::vec((1u8..16, prop::bool::weighted(0.6)), 1..4);
+    let records = prop::collection::vec((KEYS, prop::bool::weighted(0.6)), 1..4);
     let send = (prop::option::weighted(0.6, 0..PRODUCERS), prop::bool::weighted(0.6), records);
     prop_oneof![
-        60 => send.prop_map(|(producer, commits, records)| Step::Send { producer, commits, records }),
-        24 => (0..PRODUCERS).prop_map(Step::EndTransaction),
+        15 => (0..PRODUCERS, prop::collection::vec((prop::bool::weighted(0.7), KEYS, any::<bool>()), 2..5))
+            .prop_map(|(producer, transactions)| Step::Transactions(producer, transactions)),
+        50 => send.prop_map(|(producer, commits, records)| Step::Send { producer, commits, records }),
+        19 => (0..PRODUCERS).prop_map(Step::EndTransaction),
         14 => Just(Step::Settle),
         10 => (0usize..1000).prop_map(Step::Replicate),
         5 => (0usize..8).prop_map(Step::DeleteRecords),
         1 => Just(Step::Retention),
-        3 => Just(Step::BeginMove),
-        8 => (1usize..8).prop_map(Step::ContinueMove),
+        5 => Just(Step::BeginMove),
+        6 => (1usize..16).prop_map(Step::ContinueMove),
         1 => Just(Step::AbandonMove),
         4 => (0usize..1000).prop_map(Step::Truncate),
         1 => Just(Step::TruncateAll),
@@ -78,6 +85,7 @@ fn step() -> impl Strategy<Value = Step> {
     let pass = (key_table, 0usize..16, prop::collection::vec(concurrent_step(), 0..2), prop::bool::weighted(0.9));
     prop_oneof![
         136 => concurrent_step(),
+        8 => Just(Step::Expire),
         30 => pass.prop_map(|(key_table_bytes, at, meanwhile, goes_on)| Step::Clean { key_table_bytes, at, meanwhile, goes_on }),
         10 => prop::bool::weighted(0.3).prop_map(|is_clean| Step::Restart { is_clean }),
         1 => prop_oneof![Just(Recreated::InMetadataLog), Just(Recreated::InSnapshot)].prop_map(Step::Recreate),
@@ -164,6 +172,19 @@ impl World {
                 (0..3).for_each(|_| self.append(None, true, vec![(0, true); 4]));
                 self.replicate(self.end());
             }
+            Step::Transactions(producer, transactions) => {
+                for (commits, key, has_value) in transactions {
+                    self.append(Some(producer), commits, vec![(key, has_value)]);
+                    self.append(Some(producer), commits, Vec::new());
+                }
+            }
+            Step::Expire => {
+                for _ in 0..3 {
+                    self.apply(Step::Settle);
+                    self.now = self.now + DELETE_RETENTION_MS;
+                    self.node.clean(self.now);
+                }
+            }
             Step::Replicate(choice) => self.replicate(self.unreplicated(choice)),
             Step::DeleteRecords(records) => {
                 self.start = self.high_watermark.min(self.start + records as i64);
@@ -238,6 +259,15 @@ impl World {
         assert!(seen.is_sorted_by(|a, b| a.0 < b.0), "{seen:?}");
         assert_eq!(seen.iter().find(|record| expected.binary_search(record).is_err()), None, "not a committed record");
         assert_eq!(latest_values(&seen), latest_values(&expected));
+
+        // An older record that the cleaner overlooked would come back when its tombstone expires.
+        let (compacted_up_to, mut keys) = (self.node.cleaner_checkpoint(), std::collections::HashSet::new());
+        let mut compacted = seen.iter().take_while(|(offset, ..)| *offset < compacted_up_to.0);
+        assert_eq!(
+            compacted.find(|(_, key, _)| !keys.insert(*key)),
+            None,
+            "a key occurs twice below {compacted_up_to}"
+        );
     }
 }
 
@@ -248,11 +278,11 @@ fn a_read_committed_consumer_sees_what_the_log_model_says() {
         config.cases = DEFAULT_CASES;
     }
     let mut runner = TestRunner::new_with_rng(config, TestRng::deterministic_rng(RngAlgorithm::ChaCha));
-    let outcome = runner.run(&prop::collection::vec(step(), 1..150), |steps| {
+    let outcome = runner.run(&prop::collection::vec(step(), 1..120), |steps| {
         let node = Node::new(1, assignment(1, 0, &[1, 2], &[1, 2]));
         let mut world =
             World { node, now: NOW, batches: Vec::new(), start: 0, high_watermark: 0, has_abandoned_copy: false };
-        for step in steps {
+        for step in steps.into_iter().chain([Step::ContinueMove(100), Step::Expire]) {
             world.apply(step);
             world.check();
         }

@@ -99,7 +99,12 @@ impl Node {
         self.partition().lock().log.end_offset()
     }
 
-    pub(super) fn epoch(&self) -> i32 {
+    pub(super) fn cleaner_checkpoint(&self) -> Offset {
+        let dir = self.replicas().dirs().at(&self.partition().log_dir()).unwrap();
+        dir.checkpoints().lock().compacted.get(self.partition().name())
+    }
+
+    fn epoch(&self) -> i32 {
         self.assignment.leader_epoch.0
     }
 
