@@ -1,7 +1,7 @@
 //! Deleted keys stay deleted, and transactions stay ended, wherever a pass starts or ends.
 
 use super::KeyOffsets;
-use super::tests::{RULES, committed, compact, config, fill};
+use super::tests::{RULES, committed, compact, config, fill, keyed};
 use crate::tests::{NOW, append, marker, open};
 use crate::{Log, MAX_REPLICA_WAIT_MS};
 use logbus_model::{Offset, ProducerEpoch, ProducerId, Sequence};
@@ -86,7 +86,7 @@ fn a_transaction_whose_marker_was_removed_is_not_open_after_recovery() {
     let dir = tempfile::tempdir().unwrap();
     let mut log = open(dir.path(), config());
     send(&mut log, 0, 0, Some(b"open in the next segment's snapshot"));
-    fill(&mut log);
+    (110..130).for_each(|unique| _ = append(&mut log, &keyed(unique, 0)));
     append(&mut log, &marker(1, 0, true));
     let second = log.segments().nth(1).unwrap().0;
     log.delete_records(second).unwrap();

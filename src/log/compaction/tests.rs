@@ -201,7 +201,7 @@ proptest! {
     }
 }
 
-fn keyed(key: u8, n: usize) -> Vec<u8> {
+pub(super) fn keyed(key: u8, n: usize) -> Vec<u8> {
     let mut builder = BatchBuilder::new(BuilderOptions::default());
     let value = vec![b'v'; 10 + n % 7];
     builder.append(&RecordToWrite { timestamp: NOW, key: Some(&[key]), value: Some(&value), headers: &[] });

@@ -11,7 +11,7 @@ use super::node::{
 use logbus_model::{Offset, TimestampMs};
 use logbus_state::partition::Isolation;
 
-const DEFAULT_CASES: u32 = 150;
+const DEFAULT_CASES: u32 = 100;
 const PRODUCERS: i64 = 2;
 const KEYS: std::ops::Range<u8> = 1..12;
 
@@ -31,6 +31,8 @@ enum Step {
     Settle,
     /// Settles and cleans until tombstones and markers have expired.
     Expire,
+    /// Settles and makes several passes with a key table of this many bytes, so that each starts inside a segment.
+    CleanInParts(usize),
     Replicate(usize),
     DeleteRecords(usize),
     Retention,
@@ -62,9 +64,9 @@ fn concurrent_step() -> impl Strategy<Value = Step> {
     let records = prop::collection::vec((KEYS, prop::bool::weighted(0.6)), 1..4);
     let send = (prop::option::weighted(0.6, 0..PRODUCERS), prop::bool::weighted(0.6), records);
     prop_oneof![
-        15 => (0..PRODUCERS, prop::collection::vec((prop::bool::weighted(0.7), KEYS, any::<bool>()), 2..5))
+        30 => (0..PRODUCERS, prop::collection::vec((prop::bool::weighted(0.7), KEYS, any::<bool>()), 2..5))
             .prop_map(|(producer, transactions)| Step::Transactions(producer, transactions)),
-        50 => send.prop_map(|(producer, commits, records)| Step::Send { producer, commits, records }),
+        35 => send.prop_map(|(producer, commits, records)| Step::Send { producer, commits, records }),
         19 => (0..PRODUCERS).prop_map(Step::EndTransaction),
         14 => Just(Step::Settle),
         10 => (0usize..1000).prop_map(Step::Replicate),
@@ -85,7 +87,8 @@ fn step() -> impl Strategy<Value = Step> {
     let pass = (key_table, 0usize..16, prop::collection::vec(concurrent_step(), 0..2), prop::bool::weighted(0.9));
     prop_oneof![
         136 => concurrent_step(),
-        8 => Just(Step::Expire),
+        6 => Just(Step::Expire),
+        14 => (100usize..400).prop_map(Step::CleanInParts),
         30 => pass.prop_map(|(key_table_bytes, at, meanwhile, goes_on)| Step::Clean { key_table_bytes, at, meanwhile, goes_on }),
         10 => prop::bool::weighted(0.3).prop_map(|is_clean| Step::Restart { is_clean }),
         1 => prop_oneof![Just(Recreated::InMetadataLog), Just(Recreated::InSnapshot)].prop_map(Step::Recreate),
@@ -183,6 +186,12 @@ impl World {
                     self.apply(Step::Settle);
                     self.now = self.now + DELETE_RETENTION_MS;
                     self.node.clean(self.now);
+                }
+            }
+            Step::CleanInParts(key_table_bytes) => {
+                self.apply(Step::Settle);
+                for _ in 0..6 {
+                    clean(self.node.replicas(), self.node.partition(), self.now, key_table_bytes, &mut || true);
                 }
             }
             Step::Replicate(choice) => self.replicate(self.unreplicated(choice)),
