@@ -43,7 +43,7 @@ use super::runtime::directory_reports::{self, DirectoryReports};
 use super::runtime::groups::{CoordinatorSettings, GroupCoordinator};
 use super::runtime::housekeeping;
 use super::runtime::lifecycle::{BrokerState, Lifecycle, LifecycleSettings};
-use super::runtime::log_dirs::{LogDirError, LogDirs};
+use super::runtime::log_dirs::{LogDirError, LogDirs, refuse_tiered_topics};
 use super::runtime::logins::Logins;
 use super::runtime::metadata::MetadataCache;
 use super::runtime::metrics::Metrics;
@@ -131,6 +131,7 @@ impl Server {
         let meta = logbus_log::files::MetaProperties::read(&metadata_dir)
             .map_err(LogDirError::from)?
             .ok_or_else(|| StartError::NotFormatted(metadata_dir.clone()))?;
+        refuse_tiered_topics(&config).map_err(StartError::Unsupported)?;
         let dirs = LogDirs::open(&config.log_dirs(), &metadata_dir, config.node_id(), &meta.cluster_id)?;
         // It may lie apart from the others.
         logbus_log::files::make_room_to_start(&metadata_dir);

@@ -44,7 +44,13 @@ fn a_setting_is_read_or_says_that_it_has_no_effect() {
 #[test]
 fn a_setting_that_is_marked_as_having_no_effect_is_read_nowhere() {
     // These only list or validate names.
-    let lists = ["client/known.rs", "client/guard/losing.rs", "config/relations.rs", "config/validate.rs"];
+    let lists = [
+        "client/known.rs",
+        "client/guard/losing.rs",
+        "config/relations.rs",
+        "config/validate.rs",
+        "broker/runtime/log_dirs/tiered.rs",
+    ];
     let is_in = |path: &Path, places: &[&str]| places.iter().any(|place| path.starts_with(root().join(place)));
     let everywhere = code(|path| !is_in(path, &lists));
     // A broker passes its `ssl.*` and `sasl.*` settings to its own clients. Their other settings only share a name.

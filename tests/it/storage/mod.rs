@@ -13,3 +13,4 @@ mod log_dir_moves;
 mod lost_log_dirs;
 mod same_files;
 mod stored_directories;
+mod takeover;
