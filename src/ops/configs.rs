@@ -1,5 +1,11 @@
 //! Settings of topics, brokers, groups and clients' metrics: reading them with where they come from, changing some.
 
+pub mod impact;
+mod layers;
+mod retention;
+
+use std::collections::BTreeMap;
+
 use serde::Serialize;
 
 use crate::cluster::{Side, administrator};
@@ -11,6 +17,9 @@ use logbus_wire::messages::incremental_alter_configs::{
     AlterConfigsResource, AlterableConfig, IncrementalAlterConfigsRequest,
 };
 use logbus_wire::messages::list_config_resources::ListConfigResourcesRequest;
+
+/// Resources per request, which keeps responses small and changes below the controller's limit of 10,000 records.
+const RESOURCES_PER_REQUEST: usize = 200;
 
 /// What a setting belongs to (`ConfigResource.Type`).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
@@ -228,9 +237,9 @@ pub async fn describe_at(
     let cluster = &administrator(cluster, side).await?;
     let target_of = |resource: &Resource| if side == Side::Brokers { resource.target() } else { Target::Any };
     let mut described = Vec::with_capacity(resources.len());
-    // One request for all that any broker can answer, one each for brokers.
+    // A broker answers only for itself; any broker answers for the rest.
     let (own, shared): (Vec<_>, Vec<_>) = resources.iter().partition(|r| matches!(target_of(r), Target::Broker(_)));
-    let batches = own.into_iter().map(|r| vec![r]).chain((!shared.is_empty()).then_some(shared));
+    let batches = own.into_iter().map(|r| vec![r]).chain(shared.chunks(10 * RESOURCES_PER_REQUEST).map(<[_]>::to_vec));
     for batch in batches {
         let target = batch.first().map_or(Target::Any, |r| target_of(r));
         check_registered(cluster, target).await?;
@@ -245,11 +254,10 @@ pub async fn describe_at(
             include_documentation: false,
         };
         let response = cluster.request(target, &request).await?;
+        let by_name: BTreeMap<(i8, &str), &Resource> =
+            batch.iter().map(|r| ((r.kind as i8, r.name.as_str()), *r)).collect();
         for r in response.results {
-            let Some(resource) = batch.iter().find(|b| b.kind as i8 == r.resource_type && b.name == r.resource_name)
-            else {
-                continue;
-            };
+            let Some(resource) = by_name.get(&(r.resource_type, r.resource_name.as_str())).copied() else { continue };
             let entries = r.configs.into_iter().map(|c| ConfigEntry {
                 name: c.name,
                 value: c.value,
@@ -263,7 +271,7 @@ pub async fn describe_at(
                     .collect(),
             });
             let result = Refusal::check(r.error_code, r.error_message).map(|()| entries.collect());
-            described.push(ResourceConfigs { resource: (*resource).clone(), result });
+            described.push(ResourceConfigs { resource: resource.clone(), result });
         }
     }
     Ok(described)
@@ -305,23 +313,7 @@ pub async fn alter_at(
     validate_only: bool,
 ) -> Result<()> {
     let cluster = &administrator(cluster, side).await?;
-    let config = |(name, change): &(String, Change)| {
-        let (config_operation, value) = match change {
-            Change::Set(value) => (0, Some(value.clone())),
-            Change::Unset => (1, None),
-            Change::Append(value) => (2, Some(value.clone())),
-            Change::Subtract(value) => (3, Some(value.clone())),
-        };
-        AlterableConfig { name: name.clone(), config_operation, value }
-    };
-    let request = IncrementalAlterConfigsRequest {
-        resources: vec![AlterConfigsResource {
-            resource_type: resource.kind as i8,
-            resource_name: resource.name.clone(),
-            configs: changes.iter().map(config).collect(),
-        }],
-        validate_only,
-    };
+    let request = IncrementalAlterConfigsRequest { resources: vec![alteration(resource, changes)], validate_only };
     let target = match (side, resource.target()) {
         (Side::Controllers, _) => Target::Any,
         (Side::Brokers, Target::Any) => Target::Controller,
@@ -334,6 +326,57 @@ pub async fn alter_at(
             .map_err(|refusal| refusal.about(format!("cannot change the settings of {resource}")))?;
     }
     Ok(())
+}
+
+fn alteration(resource: &Resource, changes: &[(String, Change)]) -> AlterConfigsResource {
+    let config = |(name, change): &(String, Change)| {
+        let (config_operation, value) = match change {
+            Change::Set(value) => (0, Some(value.clone())),
+            Change::Unset => (1, None),
+            Change::Append(value) => (2, Some(value.clone())),
+            Change::Subtract(value) => (3, Some(value.clone())),
+        };
+        AlterableConfig { name: name.clone(), config_operation, value }
+    };
+    AlterConfigsResource {
+        resource_type: resource.kind as i8,
+        resource_name: resource.name.clone(),
+        configs: changes.iter().map(config).collect(),
+    }
+}
+
+/// Changes many resources in their order, topics in batches. Returns a result for each; fails as a whole only if the
+/// cluster is unreachable.
+pub(crate) async fn alter_many(
+    cluster: &Cluster,
+    proposals: &[impact::Proposal],
+    validate_only: bool,
+) -> Result<Vec<Result<()>>> {
+    let mut results = Vec::with_capacity(proposals.len());
+    let runs = proposals.chunk_by(|(a, _), (b, _)| a.kind == ResourceType::Topic && b.kind == ResourceType::Topic);
+    for batch in runs.flat_map(|run| run.chunks(RESOURCES_PER_REQUEST)) {
+        let resources = batch.iter().map(|(resource, changes)| alteration(resource, changes)).collect();
+        let request = IncrementalAlterConfigsRequest { resources, validate_only };
+        // A profile rejects a whole request for one protected topic; single requests show which it is.
+        if batch.len() == 1 || cluster.config().guard.check(&request).is_err() {
+            for (resource, changes) in batch {
+                match alter(cluster, resource, changes, validate_only).await {
+                    Err(crate::OpsError::Client(e)) if e.is_unreachable() => return Err(e.into()),
+                    result => results.push(result),
+                }
+            }
+            continue;
+        }
+        let responses = cluster.request(Target::Controller, &request).await?.responses;
+        for (resource, _) in batch {
+            let result = match responses.iter().find(|r| r.resource_name == resource.name) {
+                Some(r) => Refusal::check(r.error_code, r.error_message.clone()),
+                None => Refusal::check(ErrorCode::UnknownServerError.code(), Some("the response omits it".to_owned())),
+            };
+            results.push(result.map_err(|refusal| refusal.about(format!("cannot change the settings of {resource}"))));
+        }
+    }
+    Ok(results)
 }
 
 /// The names of all resources of one kind that have settings of their own (KIP-1142; before it of client metrics alone).

@@ -2,13 +2,15 @@
 
 use serde::Serialize;
 
+use super::batches::in_batches;
+use crate::configs::impact::MinIsrExcess;
 use crate::{Outcome, Refusal, Result};
 use logbus_client::{Cluster, Target};
 use logbus_wire::messages::create_partitions::{
     CreatePartitionsAssignment, CreatePartitionsRequest, CreatePartitionsTopic,
 };
 use logbus_wire::messages::create_topics::{
-    CreatableReplicaAssignment, CreatableTopic, CreatableTopicConfig, CreateTopicsRequest,
+    CreatableReplicaAssignment, CreatableTopic, CreatableTopicConfig, CreatableTopicResult, CreateTopicsRequest,
 };
 use logbus_wire::messages::delete_topics::{DeleteTopicState, DeleteTopicsRequest};
 
@@ -43,6 +45,41 @@ pub struct CreatedTopic {
 /// # Errors
 /// [`crate::OpsError`] when the cluster cannot be asked; refusals stand with each topic.
 pub async fn create(cluster: &Cluster, topics: &[NewTopic], validate_only: bool) -> Result<Vec<Outcome<CreatedTopic>>> {
+    Ok(create_checking_min_isr(cluster, topics, validate_only).await?.0)
+}
+
+/// As [`create`], and also returns the topics whose `min.insync.replicas`, their own or the cluster's default, exceeds
+/// their replication factor.
+///
+/// # Errors
+/// As [`create`].
+pub async fn create_checking_min_isr(
+    cluster: &Cluster,
+    topics: &[NewTopic],
+    validate_only: bool,
+) -> Result<(Vec<Outcome<CreatedTopic>>, Vec<MinIsrExcess>)> {
+    let records = |t: &NewTopic| 1 + t.assignment.len().max(t.partitions.map_or(1, record_count)) + t.configs.len();
+    let outcomes = in_batches(topics, records, |batch| create_batch(cluster, batch, validate_only)).await?;
+    let mut excesses = Vec::new();
+    let outcomes = outcomes.into_iter().map(|Outcome { name, result }| {
+        let result = result.map(|(topic, excess)| {
+            excesses.extend(excess);
+            topic
+        });
+        Outcome { name, result }
+    });
+    Ok((outcomes.collect(), excesses))
+}
+
+fn record_count(partitions: i32) -> usize {
+    usize::try_from(partitions).unwrap_or(0)
+}
+
+async fn create_batch(
+    cluster: &Cluster,
+    topics: &[NewTopic],
+    validate_only: bool,
+) -> Result<Vec<Outcome<(CreatedTopic, Option<MinIsrExcess>)>>> {
     let creatable = |t: &NewTopic| CreatableTopic {
         name: t.name.clone(),
         num_partitions: if t.assignment.is_empty() { t.partitions.unwrap_or(-1) } else { -1 },
@@ -63,15 +100,27 @@ pub async fn create(cluster: &Cluster, topics: &[NewTopic], validate_only: bool)
         validate_only,
     };
     let response = cluster.request(Target::Controller, &request).await?;
-    let outcome = |t: logbus_wire::messages::create_topics::CreatableTopicResult| Outcome {
-        result: Refusal::check(t.error_code, t.error_message).map(|()| CreatedTopic {
+    let outcome = |t: CreatableTopicResult| {
+        let excess = topics.iter().find(|wanted| wanted.name == t.name).and_then(|wanted| min_isr_excess(wanted, &t));
+        let created = CreatedTopic {
             id: t.topic_id.to_string(),
             partitions: t.num_partitions,
             replication_factor: t.replication_factor,
-        }),
-        name: t.name,
+        };
+        Outcome { result: Refusal::check(t.error_code, t.error_message).map(|()| (created, excess)), name: t.name }
     };
     Ok(response.topics.into_iter().map(outcome).collect())
+}
+
+/// Old brokers, and callers without DescribeConfigs, get no values in the response; the request's then count.
+fn min_isr_excess(wanted: &NewTopic, created: &CreatableTopicResult) -> Option<MinIsrExcess> {
+    const KEY: &str = "min.insync.replicas";
+    let reported = created.configs.iter().flatten().find(|config| config.name == KEY).and_then(|c| c.value.as_ref());
+    let requested = wanted.configs.iter().find(|(name, _)| name == KEY).map(|(_, value)| value);
+    let factor = usize::try_from(created.replication_factor).ok();
+    let factor = factor.or(wanted.assignment.first().map(Vec::len));
+    let factor = factor.or(wanted.replication_factor.and_then(|factor| usize::try_from(factor).ok()));
+    MinIsrExcess::check(&wanted.name, reported.or(requested)?.trim().parse().ok()?, factor?)
 }
 
 /// A topic that shall have more partitions.
@@ -90,6 +139,14 @@ pub struct NewPartitions {
 /// # Errors
 /// [`crate::OpsError`] when the cluster cannot be asked; refusals stand with each topic.
 pub async fn create_partitions(
+    cluster: &Cluster,
+    topics: &[NewPartitions],
+    validate_only: bool,
+) -> Result<Vec<Outcome>> {
+    in_batches(topics, |t| record_count(t.count), |batch| create_partitions_batch(cluster, batch, validate_only)).await
+}
+
+async fn create_partitions_batch(
     cluster: &Cluster,
     topics: &[NewPartitions],
     validate_only: bool,
@@ -115,6 +172,14 @@ pub async fn create_partitions(
 /// # Errors
 /// [`crate::OpsError`] when the cluster cannot be asked; refusals stand with each topic.
 pub async fn delete(cluster: &Cluster, names: &[String]) -> Result<Vec<Outcome>> {
+    if !names.is_empty() {
+        // One protected topic stops the whole deletion, also if it is in a later batch.
+        cluster.config().guard.check(&DeleteTopicsRequest { topic_names: names.to_vec(), ..Default::default() })?;
+    }
+    in_batches(names, |_| 1, |batch| delete_batch(cluster, batch)).await
+}
+
+async fn delete_batch(cluster: &Cluster, names: &[String]) -> Result<Vec<Outcome>> {
     let connection = cluster.connection(Target::Controller).await?;
     let mut request = DeleteTopicsRequest { timeout_ms: timeout_ms(cluster), ..Default::default() };
     if connection.version_of::<DeleteTopicsRequest>()? >= 6 {

@@ -139,12 +139,9 @@ pub async fn describe(
     };
     let found: Vec<Resource> = topics.iter().filter(|(_, t)| t.is_ok()).map(|(n, _)| Resource::topic(n)).collect();
     // Who may describe a topic may lack the right to read its settings: the partitions are shown in any case.
-    if let Ok(mut settings) = configs::describe(cluster, &found, false).await {
-        for (name, topic) in &mut topics {
-            let at = settings.iter().position(|s| s.resource.name == *name);
-            if let (Ok(topic), Some(at)) = (topic, at) {
-                topic.configs = settings.swap_remove(at).result.unwrap_or_default();
-            }
+    for described in configs::describe(cluster, &found, false).await.unwrap_or_default() {
+        if let Some(Ok(topic)) = topics.get_mut(&described.resource.name) {
+            topic.configs = described.result.unwrap_or_default();
         }
     }
     Ok(topics.into_iter().collect())

@@ -1,5 +1,6 @@
 //! Topics: listing, describing, and changing which there are.
 
+mod batches;
 pub mod busy;
 mod change;
 mod describe;
@@ -7,7 +8,7 @@ mod list;
 mod rate;
 pub mod skew;
 
-pub use change::{CreatedTopic, NewPartitions, NewTopic, create, create_partitions, delete};
+pub use change::{CreatedTopic, NewPartitions, NewTopic, create, create_checking_min_isr, create_partitions, delete};
 pub use describe::{DescribedPartition, DescribedTopic, PartitionProblem, Problem, describe, problems};
 pub use list::{ListedTopic, TopicDetail, list, sizes};
 pub use rate::{Written, rates};
