@@ -1,42 +1,94 @@
 //! Taking the steps: what is new first, then what changes, deletions last.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use super::diff::{Change, Step};
 use super::{quotas, users};
 use crate::acls::{self, Acl, Filter};
 use crate::cluster::Side;
-use crate::configs::{self, Resource};
+use crate::configs::impact::Proposal;
+use crate::configs::{self, ResourceType};
 use crate::topics::{self, NewPartitions};
 use crate::{OpsError, Outcome, Refusal, Result};
-use logbus_client::Cluster;
+use logbus_client::{ClientError, Cluster};
+use logbus_model::ErrorCode;
+
+/// ACLs per request; a controller rejects more than 10,000.
+const ACLS_PER_REQUEST: usize = 2_000;
 
 /// What became of a change: done, or why not.
 pub type Done<'a> = (&'a Change, Result<(), String>);
+
+/// Why a change failed.
+#[derive(Clone, Debug)]
+pub(super) struct Failure {
+    pub reason: String,
+    /// Whether a caller with other ACLs or another profile might succeed.
+    pub depends_on_caller: bool,
+}
+
+impl From<Refusal> for Failure {
+    fn from(refusal: Refusal) -> Failure {
+        Failure { reason: refusal.text().to_owned(), depends_on_caller: is_unauthorized(refusal.code) }
+    }
+}
+
+fn is_unauthorized(code: ErrorCode) -> bool {
+    use ErrorCode::{ClusterAuthorizationFailed, GroupAuthorizationFailed, TopicAuthorizationFailed};
+    matches!(code, TopicAuthorizationFailed | GroupAuthorizationFailed | ClusterAuthorizationFailed)
+}
+
+/// The result of each change that was sent.
+pub(super) struct Results<'a>(Vec<(&'a Change, Result<(), Failure>)>);
+
+impl<'a> Results<'a> {
+    pub fn new() -> Results<'a> {
+        Results(Vec::new())
+    }
+
+    /// Matches the outcomes of a request to the changes with the same names.
+    pub fn add_outcomes<T>(&mut self, changes: &[&'a Change], outcomes: Vec<Outcome<T>>) {
+        let by_name: BTreeMap<&str, &'a Change> =
+            changes.iter().map(|change| (change.name.as_str(), *change)).collect();
+        for outcome in outcomes {
+            if let Some(change) = by_name.get(outcome.name.as_str()) {
+                self.0.push((change, outcome.result.map(drop).map_err(Failure::from)));
+            }
+        }
+    }
+}
+
+impl<'a> IntoIterator for Results<'a> {
+    type Item = (&'a Change, Result<(), Failure>);
+    type IntoIter = std::vec::IntoIter<Self::Item>;
+
+    fn into_iter(self) -> Self::IntoIter {
+        self.0.into_iter()
+    }
+}
 
 /// Carries changes out, each with its own answer. Changes that are impossible are told as such, and not tried.
 ///
 /// # Errors
 /// [`OpsError`] when the cluster cannot be asked any more; what was done till then is done.
 pub async fn carry_out<'a>(cluster: &Cluster, changes: &'a [Change]) -> Result<Vec<Done<'a>>> {
-    let mut done: Vec<Done<'a>> = Vec::new();
     let (possible, impossible): (Vec<&Change>, Vec<&Change>) = changes.iter().partition(|c| c.impossible.is_none());
-    done.extend(impossible.into_iter().map(|c| (c, Err(c.impossible.clone().unwrap_or_default()))));
-    create_topics(cluster, &possible, &mut done).await?;
-    add_partitions(cluster, &possible, &mut done).await?;
-    set_configs(cluster, &possible, &mut done).await?;
+    let mut results = Results::new();
+    create_topics(cluster, &possible, &mut results).await?;
+    add_partitions(cluster, &possible, false, &mut results).await?;
+    set_configs(cluster, &possible, false, &mut results).await?;
+    set_quotas(cluster, &possible, false, &mut results).await?;
     for change in &possible {
-        let answer = match &change.step {
-            Step::Quota { entity, value } => quotas::alter(cluster, entity, &change.what, *value).await,
-            Step::User { mechanism, wanted } => users::alter(cluster, &change.name, *mechanism, wanted.as_ref()).await,
-            _ => continue,
-        };
-        done.push((change, told(answer)?));
+        let Step::User { mechanism, wanted } = &change.step else { continue };
+        results.0.push((change, told(users::alter(cluster, &change.name, *mechanism, wanted.as_ref()).await)?));
     }
     // Nobody is without rights between the old and the new.
-    add_acls(cluster, &possible, &mut done).await?;
-    remove_acls(cluster, &possible, &mut done).await?;
-    delete_topics(cluster, &possible, &mut done).await?;
+    add_acls(cluster, &possible, &mut results).await?;
+    remove_acls(cluster, &possible, &mut results).await?;
+    delete_topics(cluster, &possible, &mut results).await?;
+    let mut done: Vec<Done<'a>> = Vec::new();
+    done.extend(impossible.into_iter().map(|c| (c, Err(c.impossible.clone().unwrap_or_default()))));
+    done.extend(results.into_iter().map(|(change, result)| (change, result.map_err(|failure| failure.reason))));
     let unanswered = unanswered(changes, &done);
     done.extend(
         unanswered.into_iter().map(|change| (change, Err("the cluster did not say whether it is done".into()))),
@@ -46,100 +98,117 @@ pub async fn carry_out<'a>(cluster: &Cluster, changes: &'a [Change]) -> Result<V
 
 /// An answer may leave something out: that is not done for all that is known.
 fn unanswered<'a>(changes: &'a [Change], done: &[Done<'a>]) -> Vec<&'a Change> {
-    changes.iter().filter(|change| !done.iter().any(|(told, _)| std::ptr::eq(*told, *change))).collect()
+    let answered: BTreeSet<*const Change> = done.iter().map(|(change, _)| std::ptr::from_ref(*change)).collect();
+    changes.iter().filter(|change| !answered.contains(&std::ptr::from_ref(*change))).collect()
 }
 
 /// A refusal belongs to its change; a cluster that is gone ends everything.
-fn told(answer: Result<()>) -> Result<Result<(), String>> {
-    match answer {
-        Ok(()) => Ok(Ok(())),
-        Err(OpsError::Client(e)) if e.is_unreachable() => Err(e.into()),
-        Err(e) => Ok(Err(e.to_string())),
-    }
+fn told(answer: Result<()>) -> Result<Result<(), Failure>> {
+    let depends_on_caller = match &answer {
+        Err(OpsError::Client(e)) if e.is_unreachable() => return Err(e.clone().into()),
+        Err(OpsError::Client(e)) => matches!(e, ClientError::Guarded { .. }) || e.code().is_some_and(is_unauthorized),
+        _ => false,
+    };
+    Ok(answer.map_err(|error| Failure { reason: error.to_string(), depends_on_caller }))
 }
 
-fn sort_out<'a, T>(changes: &[&'a Change], outcomes: Vec<Outcome<T>>, done: &mut Vec<Done<'a>>) {
-    for outcome in outcomes {
-        if let Some(change) = changes.iter().find(|change| change.name == outcome.name) {
-            done.push((change, outcome.result.map(drop).map_err(|refusal| refusal.text().to_owned())));
-        }
-    }
-}
-
-async fn create_topics<'a>(cluster: &Cluster, changes: &[&'a Change], done: &mut Vec<Done<'a>>) -> Result<()> {
-    let new: Vec<&Change> = changes.iter().filter(|c| matches!(c.step, Step::CreateTopic { .. })).copied().collect();
-    let wanted: Vec<_> = new.iter().filter_map(|change| change.new_topic()).collect();
-    if !wanted.is_empty() {
-        sort_out(&new, topics::create(cluster, &wanted, false).await?, done);
-    }
+async fn create_topics<'a>(cluster: &Cluster, changes: &[&'a Change], results: &mut Results<'a>) -> Result<()> {
+    let (new, wanted): (Vec<&Change>, Vec<_>) =
+        changes.iter().filter_map(|change| Some((*change, change.new_topic()?))).unzip();
+    results.add_outcomes(&new, topics::create(cluster, &wanted, false).await?);
     Ok(())
 }
 
-async fn add_partitions<'a>(cluster: &Cluster, changes: &[&'a Change], done: &mut Vec<Done<'a>>) -> Result<()> {
-    let growing: Vec<&Change> = changes.iter().filter(|c| matches!(c.step, Step::AddPartitions(_))).copied().collect();
-    let wanted = growing.iter().filter_map(|change| match change.step {
-        Step::AddPartitions(count) => Some(NewPartitions { topic: change.name.clone(), count, assignment: Vec::new() }),
+pub(super) async fn add_partitions<'a>(
+    cluster: &Cluster,
+    changes: &[&'a Change],
+    validate_only: bool,
+    results: &mut Results<'a>,
+) -> Result<()> {
+    let growing = changes.iter().filter_map(|change| match change.step {
+        Step::AddPartitions(count) => {
+            Some((*change, NewPartitions { topic: change.name.clone(), count, assignment: Vec::new() }))
+        }
         _ => None,
     });
-    let wanted: Vec<NewPartitions> = wanted.collect();
-    if !wanted.is_empty() {
-        sort_out(&growing, topics::create_partitions(cluster, &wanted, false).await?, done);
-    }
+    let (growing, wanted): (Vec<&Change>, Vec<NewPartitions>) = growing.unzip();
+    results.add_outcomes(&growing, topics::create_partitions(cluster, &wanted, validate_only).await?);
     Ok(())
 }
 
-/// All settings of a thing at once: they may depend on each other.
-async fn set_configs<'a>(cluster: &Cluster, changes: &[&'a Change], done: &mut Vec<Done<'a>>) -> Result<()> {
-    type Together<'a> = BTreeMap<String, (Resource, Vec<(&'a Change, configs::Change)>)>;
-    let mut together: Together<'a> = BTreeMap::new();
+/// Groups the config changes by resource, because the configs of one resource may depend on each other. Returns the
+/// changes of each resource and, in the same order, what to request for it.
+pub(super) fn config_proposals<'a>(changes: &[&'a Change]) -> (Vec<Vec<&'a Change>>, Vec<Proposal>) {
+    let mut grouped: BTreeMap<(ResourceType, &str), (Vec<&'a Change>, Proposal)> = BTreeMap::new();
     for change in changes {
         let Step::Config { resource, value } = &change.step else { continue };
-        let step = value.clone().map_or(configs::Change::Unset, configs::Change::Set);
-        let entry = together.entry(resource.to_string()).or_insert_with(|| (resource.clone(), Vec::new()));
-        entry.1.push((change, step));
+        let entry = grouped.entry((resource.kind, &resource.name));
+        let (members, (_, edits)) = entry.or_insert_with(|| (Vec::new(), (resource.clone(), Vec::new())));
+        members.push(change);
+        edits.push((change.what.clone(), value.clone().map_or(configs::Change::Unset, configs::Change::Set)));
     }
-    for (resource, steps) in together.into_values() {
-        let pairs: Vec<(String, configs::Change)> =
-            steps.iter().map(|(change, step)| (change.what.clone(), step.clone())).collect();
-        let answer = told(configs::alter(cluster, &resource, &pairs, false).await)?;
-        done.extend(steps.into_iter().map(|(change, _)| (change, answer.clone())));
+    // Topics sort before brokers, so a new override is in place before a stricter default could reach its topic.
+    grouped.into_values().unzip()
+}
+
+pub(super) async fn set_configs<'a>(
+    cluster: &Cluster,
+    changes: &[&'a Change],
+    validate_only: bool,
+    results: &mut Results<'a>,
+) -> Result<()> {
+    let (members, proposals) = config_proposals(changes);
+    for (members, answer) in members.into_iter().zip(configs::alter_many(cluster, &proposals, validate_only).await?) {
+        let answer = told(answer)?;
+        results.0.extend(members.into_iter().map(|change| (change, answer.clone())));
     }
     Ok(())
 }
 
-async fn delete_topics<'a>(cluster: &Cluster, changes: &[&'a Change], done: &mut Vec<Done<'a>>) -> Result<()> {
+pub(super) async fn set_quotas<'a>(
+    cluster: &Cluster,
+    changes: &[&'a Change],
+    validate_only: bool,
+    results: &mut Results<'a>,
+) -> Result<()> {
+    for change in changes {
+        let Step::Quota { entity, value } = &change.step else { continue };
+        results.0.push((change, told(quotas::alter(cluster, entity, &change.what, *value, validate_only).await)?));
+    }
+    Ok(())
+}
+
+async fn delete_topics<'a>(cluster: &Cluster, changes: &[&'a Change], results: &mut Results<'a>) -> Result<()> {
     let gone: Vec<&Change> = changes.iter().filter(|c| c.step == Step::DeleteTopic).copied().collect();
     let names: Vec<String> = gone.iter().map(|change| change.name.clone()).collect();
-    if !names.is_empty() {
-        sort_out(&gone, topics::delete(cluster, &names).await?, done);
-    }
+    results.add_outcomes(&gone, topics::delete(cluster, &names).await?);
     Ok(())
 }
 
-async fn add_acls<'a>(cluster: &Cluster, changes: &[&'a Change], done: &mut Vec<Done<'a>>) -> Result<()> {
+async fn add_acls<'a>(cluster: &Cluster, changes: &[&'a Change], results: &mut Results<'a>) -> Result<()> {
     let new = changes.iter().filter_map(|change| match &change.step {
         Step::AddAcl(acl) => Some((*change, acl.clone())),
         _ => None,
     });
     let (new, wanted): (Vec<&Change>, Vec<Acl>) = new.unzip();
-    if !wanted.is_empty() {
-        let outcomes = acls::add(cluster, Side::Brokers, &wanted).await?;
-        let answer = |(_, result): (Acl, Result<(), Refusal>)| result.map_err(|refusal| refusal.text().to_owned());
-        done.extend(new.into_iter().zip(outcomes.into_iter().map(answer)));
+    for (new, wanted) in new.chunks(ACLS_PER_REQUEST).zip(wanted.chunks(ACLS_PER_REQUEST)) {
+        let outcomes = acls::add(cluster, Side::Brokers, wanted).await?;
+        results
+            .0
+            .extend(new.iter().copied().zip(outcomes.into_iter().map(|(_, result)| result.map_err(Failure::from))));
     }
     Ok(())
 }
 
-async fn remove_acls<'a>(cluster: &Cluster, changes: &[&'a Change], done: &mut Vec<Done<'a>>) -> Result<()> {
+async fn remove_acls<'a>(cluster: &Cluster, changes: &[&'a Change], results: &mut Results<'a>) -> Result<()> {
     let gone = changes.iter().filter_map(|change| match &change.step {
         Step::RemoveAcl(acl) => Some((*change, Filter::exactly(&acl.pattern, &acl.entry))),
         _ => None,
     });
     let (gone, filters): (Vec<&Change>, Vec<Filter>) = gone.unzip();
-    if !filters.is_empty() {
-        let outcomes = acls::remove(cluster, Side::Brokers, &filters).await?;
-        let answer = |taken: Result<Vec<Acl>, Refusal>| taken.map(drop).map_err(|refusal| refusal.text().to_owned());
-        done.extend(gone.into_iter().zip(outcomes.into_iter().map(answer)));
+    for (gone, filters) in gone.chunks(ACLS_PER_REQUEST).zip(filters.chunks(ACLS_PER_REQUEST)) {
+        let outcomes = acls::remove(cluster, Side::Brokers, filters).await?;
+        results.0.extend(gone.iter().copied().zip(outcomes.into_iter().map(|r| r.map(drop).map_err(Failure::from))));
     }
     Ok(())
 }

@@ -10,7 +10,7 @@ use super::state::Read;
 use crate::acls::{Acl, Entry};
 use crate::configs::Resource;
 use crate::topics::NewTopic;
-use logbus_model::{ScramMechanism, SortRows as _};
+use logbus_model::{ScramMechanism, SortRows as _, SuggestedCommand};
 
 /// What is done to a thing.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
@@ -74,6 +74,15 @@ pub(super) enum Step {
 }
 
 impl Change {
+    /// Returns the partition count, replication factor and configs of a topic to create; nothing for other changes.
+    pub fn new_topic_properties(&self) -> Vec<(String, String)> {
+        let Step::CreateTopic { partitions, replication_factor, configs } = &self.step else { return Vec::new() };
+        let counts = [("partitions", *partitions), ("replication_factor", replication_factor.map(i32::from))];
+        let counts =
+            counts.map(|(name, n)| (name.to_owned(), n.map_or_else(|| "default".to_owned(), |n| n.to_string())));
+        counts.into_iter().chain(configs.iter().cloned()).collect()
+    }
+
     pub(super) fn new_topic(&self) -> Option<NewTopic> {
         let Step::CreateTopic { partitions, replication_factor, configs } = &self.step else { return None };
         Some(NewTopic {
@@ -200,7 +209,11 @@ fn topics(
                 now: Some(factor.to_string()),
                 wanted: Some(wanted.to_string()),
                 impossible: Some(format!(
-                    "it copies data: `logbus topics alter {name} --replication-factor {wanted}` does it under a throttle"
+                    "it moves replicas; run `{}`",
+                    SuggestedCommand::new("topics alter")
+                        .arg(name)
+                        .option("--replication-factor", wanted)
+                        .flag("--throttle 50MB")
                 )),
                 ..change(Action::Change, Kind::Topic, name, "replication_factor")
             });
@@ -230,7 +243,7 @@ fn configs(
     let keys: BTreeSet<&String> = wanted.keys().chain(now.keys().filter(|_| prune)).collect();
     for key in keys {
         let (value, there) = (wanted.get(key), now.get(key));
-        if value == there {
+        if value.zip(there).is_some_and(|(value, there)| is_same_value(&value.0, &there.0)) {
             continue;
         }
         changes.push(Change {
@@ -240,6 +253,17 @@ fn configs(
             ..change(if value.is_some() { Action::Change } else { Action::Delete }, kind, name, key)
         });
     }
+}
+
+/// Brokers report values in a normal form: lists without blanks, booleans in lower case, `1.0` for the ratio `1`.
+fn is_same_value(wanted: &str, reported: &str) -> bool {
+    let is_same_item = |(a, b): (&str, &str)| {
+        let (a, b) = (a.trim(), b.trim());
+        let is_same_ratio = b.contains('.') && b.parse::<f64>().is_ok_and(|ratio| a.parse() == Ok(ratio));
+        a == b || is_same_ratio || matches!(b, "true" | "false") && a.eq_ignore_ascii_case(b)
+    };
+    wanted.split(',').count() == reported.split(',').count()
+        && wanted.split(',').zip(reported.split(',')).all(is_same_item)
 }
 
 /// `user alice, client-id app`; `<default>` stands for every one without a quota of its own.
@@ -376,6 +400,16 @@ acls:
         assert_eq!(lines(CLUSTER, false), [""; 0]);
         assert_eq!(lines(CLUSTER, true), [""; 0]);
         assert_eq!(lines("topics: {a: {}}", false), [""; 0], "what a file does not say is left as it is");
+    }
+
+    #[test]
+    fn another_spelling_of_the_reported_value_is_no_drift() {
+        for (wanted, reported) in [("compact, delete", "compact,delete"), ("TRUE", "true"), ("1", "1.0")] {
+            assert!(is_same_value(wanted, reported), "{wanted}");
+        }
+        for (wanted, reported) in [("compact", "compact,delete"), ("9007199254740993", "9007199254740992")] {
+            assert!(!is_same_value(wanted, reported), "{wanted}");
+        }
     }
 
     #[test]

@@ -12,6 +12,8 @@ mod quotas;
 mod spec;
 mod state;
 mod users;
+mod validate;
+mod yaml;
 
 pub use acls::{DeclaredAcl, DeclaredAcls};
 pub use carry_out::{Done, carry_out};
@@ -19,3 +21,5 @@ pub use diff::{Action, Change, Kind, diff};
 pub use names::Unknown;
 pub use spec::{Declared, DeclaredConfigs, DeclaredQuota, DeclaredTopic, DeclaredUser, Quota, Scalar};
 pub use state::{Kinds, Read, read};
+pub use validate::{Rejection, Validation, preview, validate};
+pub use yaml::MAX_BYTES;

@@ -24,7 +24,13 @@ pub(super) async fn read(cluster: &Cluster) -> Result<Vec<DeclaredQuota>> {
 }
 
 /// Sets one limit of one entity, or takes it off.
-pub(super) async fn alter(cluster: &Cluster, entity: &Quota, key: &str, value: Option<f64>) -> Result<()> {
+pub(super) async fn alter(
+    cluster: &Cluster,
+    entity: &Quota,
+    key: &str,
+    value: Option<f64>,
+    validate_only: bool,
+) -> Result<()> {
     let part = |(kind, name): (&String, &Option<String>)| AlterClientQuotasRequestEntityData {
         entity_type: kind.clone(),
         entity_name: name.clone(),
@@ -33,8 +39,8 @@ pub(super) async fn alter(cluster: &Cluster, entity: &Quota, key: &str, value: O
         entity: entity.iter().map(part).collect(),
         ops: vec![OpData { key: key.to_owned(), value: value.unwrap_or_default(), remove: value.is_none() }],
     };
-    let request = AlterClientQuotasRequest { entries: vec![entry], validate_only: false };
-    let answer = cluster.connection(Target::Controller).await?.send(&request).await?;
+    let request = AlterClientQuotasRequest { entries: vec![entry], validate_only };
+    let answer = cluster.request(Target::Controller, &request).await?;
     for entry in answer.entries {
         ClientError::check(entry.error_code, entry.error_message.as_deref(), || "cannot change the quota".into())?;
     }

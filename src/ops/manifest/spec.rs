@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde::{Deserialize, Serialize};
 
 use super::acls::{self, DeclaredAcls};
-use super::names;
+use super::yaml;
 use crate::{OpsError, Result};
 
 /// Everything that a file can say. A part that is absent is not compared at all.
@@ -126,7 +126,10 @@ impl<'de> Deserialize<'de> for Scalar {
         impl serde::de::Visitor<'_> for Visitor {
             type Value = Scalar;
             fn expecting(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-                f.write_str("a text, a number, true or false")
+                f.write_str("a string, a number, true or false (write a list as the string \"a,b\")")
+            }
+            fn visit_unit<E: serde::de::Error>(self) -> std::result::Result<Scalar, E> {
+                Err(E::custom("a value is missing (inside `{}`, quote values that contain a comma)"))
             }
             fn visit_bool<E>(self, v: bool) -> std::result::Result<Scalar, E> {
                 Ok(Scalar(v.to_string()))
@@ -154,16 +157,15 @@ impl Declared {
     /// # Errors
     /// [`OpsError::Invalid`] with line and column of what cannot be read, or naming what cannot be declared.
     pub fn parse(text: &str) -> Result<Declared> {
-        let declared: Declared = serde_saphyr::from_str(text).map_err(|e| {
-            let shown = e.to_string();
-            let line = shown.lines().next().unwrap_or_default();
-            OpsError::Invalid(match names::meant(&shown) {
-                Some(meant) => format!("{line}: did you mean {meant}?"),
-                None => line.to_owned(),
-            })
-        })?;
+        let declared = yaml::parse(text).map_err(OpsError::Invalid)?;
         declared.check()?;
         Ok(declared)
+    }
+
+    /// Whether the manifest has no section that could be compared with a cluster.
+    pub fn is_empty(&self) -> bool {
+        let Declared { cluster: _, owns: _, topics, configs, quotas, users, acls } = self;
+        topics.is_none() && configs.is_none() && quotas.is_none() && users.is_none() && acls.is_none()
     }
 
     fn check(&self) -> Result<()> {

@@ -38,6 +38,13 @@ pub(super) async fn read(cluster: &Cluster) -> Result<Users> {
     Ok(users)
 }
 
+/// Reads a credential's password from the environment.
+pub(super) fn password(user: &DeclaredUser) -> Result<String> {
+    let variable = user.password_env.as_deref().unwrap_or_default();
+    std::env::var(variable)
+        .map_err(|_| OpsError::Invalid(format!("the environment variable `{variable}` does not hold a password")))
+}
+
 /// Makes a credential, or deletes it.
 pub(super) async fn alter(
     cluster: &Cluster,
@@ -49,10 +56,7 @@ pub(super) async fn alter(
     match wanted {
         None => request.deletions.push(ScramCredentialDeletion { name: user.to_owned(), mechanism: mechanism.code() }),
         Some(wanted) => {
-            let variable = wanted.password_env.as_deref().unwrap_or_default();
-            let password = std::env::var(variable).map_err(|_| {
-                OpsError::Invalid(format!("the environment variable `{variable}` does not hold a password"))
-            })?;
+            let password = password(wanted)?;
             // Two random ids are 244 random bits, more than a salt needs.
             let salt: Vec<u8> =
                 [uuid::Uuid::new_v4(), uuid::Uuid::new_v4()].iter().flat_map(|id| id.into_bytes()).collect();
