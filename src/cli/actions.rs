@@ -20,6 +20,9 @@ struct Action {
     expires_ms: Option<i64>,
     #[serde(skip_serializing_if = "Option::is_none")]
     error: Option<String>,
+    /// Further fields of one kind of action.
+    #[serde(flatten)]
+    details: serde_json::Map<String, serde_json::Value>,
 }
 
 /// Tells one after the other, and sums up.
@@ -53,7 +56,15 @@ impl<'a> Actions<'a> {
 
     fn tell(&mut self, name: &str, expires_ms: Option<i64>, error: Option<String>) {
         let (action, resource, name) = (self.action.clone(), self.resource, name.to_owned());
-        self.told.push(Action { action, resource, name, done: error.is_none(), expires_ms, error });
+        self.told.push(Action {
+            action,
+            resource,
+            name,
+            done: error.is_none(),
+            expires_ms,
+            error,
+            details: Default::default(),
+        });
     }
 
     /// Says something to a person.
@@ -65,6 +76,13 @@ impl<'a> Actions<'a> {
     pub fn did(&mut self, name: &str, sentence: &str) -> Result<(), CliError> {
         self.tell(name, None, None);
         self.say(sentence)
+    }
+
+    /// Adds a field to the last action in the document.
+    pub fn detail(&mut self, name: &str, value: serde_json::Value) {
+        if let Some(action) = self.told.last_mut() {
+            action.details.insert(name.to_owned(), value);
+        }
     }
 
     /// It is done, and holds until then.

@@ -16,6 +16,7 @@ mod brokers;
 mod cluster;
 mod complete;
 mod configs;
+mod confirm;
 mod connect;
 mod consume;
 mod copy;

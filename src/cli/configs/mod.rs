@@ -1,11 +1,13 @@
 //! `logbus configs`.
 
 mod describe;
+pub mod impact;
 mod set;
 
 use clap::{Args, Subcommand};
 
 use super::error::{CliError, Exit};
+use logbus_model::SuggestedCommand;
 use logbus_ops::configs::Resource;
 
 /// The verbs.
@@ -65,16 +67,18 @@ impl Subject {
         }
     }
 
-    /// The option as it stands on the command line, for hints.
-    fn option(&self) -> String {
-        match self {
-            Subject { topic: Some(name), .. } => format!("--topic {name}"),
-            Subject { group: Some(name), .. } => format!("--group {name}"),
-            Subject { client_metrics: Some(name), .. } => format!("--client-metrics {name}"),
-            Subject { broker_logger: Some(id), .. } => format!("--broker-logger {id}"),
-            Subject { broker: Some(id), .. } => format!("--broker {id}"),
-            Subject { .. } => "--all-brokers".into(),
-        }
+    /// Returns the command that lists this resource's configs.
+    fn describe_command(&self) -> SuggestedCommand {
+        let command = SuggestedCommand::new("configs describe");
+        let command = match self {
+            Subject { topic: Some(name), .. } => command.option("--topic", name),
+            Subject { group: Some(name), .. } => command.option("--group", name),
+            Subject { client_metrics: Some(name), .. } => command.option("--client-metrics", name),
+            Subject { broker_logger: Some(id), .. } => command.option("--broker-logger", id),
+            Subject { broker: Some(id), .. } => command.option("--broker", id),
+            Subject { .. } => command.flag("--all-brokers"),
+        };
+        command.flag("--all")
     }
 }
 

@@ -1,10 +1,14 @@
 //! `logbus configs set` and `unset`.
 
-use super::Subject;
+use serde_json::json;
+
+use super::{Subject, impact};
 use crate::actions::Actions;
+use crate::confirm;
 use crate::connect::Connect;
 use crate::error::{CliError, Exit};
 use crate::output::Output;
+use logbus_ops::configs::impact::preview;
 use logbus_ops::configs::{self, Change};
 
 /// Change settings
@@ -15,9 +19,8 @@ pub struct SetArgs {
     /// New values; NAME+=VALUE adds to a list, NAME-=VALUE takes out of it
     #[arg(required = true, value_name = "NAME=VALUE", value_parser = super::parse_pair)]
     pairs: Vec<(String, String)>,
-    /// Ask whether it could be done, change nothing
-    #[arg(long)]
-    dry_run: bool,
+    #[command(flatten)]
+    mode: Mode,
     #[command(flatten)]
     connect: Connect,
     #[command(flatten)]
@@ -32,26 +35,35 @@ pub struct UnsetArgs {
     /// Names of settings
     #[arg(required = true, value_name = "NAME")]
     names: Vec<String>,
-    /// Ask whether it could be done, change nothing
-    #[arg(long)]
-    dry_run: bool,
+    #[command(flatten)]
+    mode: Mode,
     #[command(flatten)]
     connect: Connect,
     #[command(flatten)]
     output: Output,
 }
 
+#[derive(Clone, Copy, Debug, clap::Args)]
+struct Mode {
+    /// Validate the change and show old values and records at risk; change nothing
+    #[arg(long)]
+    dry_run: bool,
+    /// Do not ask before a change that deletes records; only a terminal is asked
+    #[arg(short, long, alias = "execute", conflicts_with = "dry_run")]
+    yes: bool,
+}
+
 impl SetArgs {
     pub(super) fn run(self) -> Result<Exit, CliError> {
         let changes = self.pairs.into_iter().map(change).collect();
-        apply(&self.connect, &self.output, &self.subject, changes, self.dry_run)
+        apply(&self.connect, &self.output, &self.subject, changes, self.mode)
     }
 }
 
 impl UnsetArgs {
     pub(super) fn run(self) -> Result<Exit, CliError> {
         let changes = self.names.into_iter().map(|name| (name, Change::Unset)).collect();
-        apply(&self.connect, &self.output, &self.subject, changes, self.dry_run)
+        apply(&self.connect, &self.output, &self.subject, changes, self.mode)
     }
 }
 
@@ -69,17 +81,40 @@ fn apply(
     output: &Output,
     subject: &Subject,
     changes: Vec<(String, Change)>,
-    dry_run: bool,
+    Mode { dry_run, yes }: Mode,
 ) -> Result<Exit, CliError> {
-    let resource = subject.resource();
-    let names: Vec<String> = changes.iter().map(|(name, _)| name.clone()).collect();
-    let (shown, kind, name) = (resource.to_string(), resource.kind.name(), resource.name.clone());
-    let hint = format!("`logbus configs describe {} --all` shows names and values", subject.option());
-    let mut actions = Actions::new(output, "alter", kind, dry_run)?;
-    let result = connect.run(|cluster| async move { configs::alter(&cluster, &resource, &changes, dry_run).await });
-    result.map_err(|e| if e.has_hint() { e } else { e.with_hint(hint) })?;
+    let proposed = &[(subject.resource(), changes)];
+    let [(resource, changes)] = proposed;
+    let mut actions = Actions::new(output, "alter", resource.kind.name(), dry_run)?;
+    let alter = |validate_only| {
+        let result =
+            connect.run(|cluster| async move { configs::alter(&cluster, resource, changes, validate_only).await });
+        let hint = format!("`{}` shows names and values", subject.describe_command());
+        result.map_err(|e| if e.has_hint() { e } else { e.with_hint(hint) })
+    };
+    let effects =
+        connect.run_shown("checking the effect", |cluster| async move { preview(&cluster, proposed).await })?;
+    let values: Vec<String> = effects.values.iter().map(|value| format!("  {}", impact::value_line(value))).collect();
+    let names = changes.iter().map(|(name, _)| name.as_str()).collect::<Vec<_>>().join(", ");
+    let asks = !dry_run && impact::needs_confirmation(&effects, yes);
+    if asks {
+        alter(true)?;
+        note!("about to change {names} of {resource}\n{}", values.join("\n"));
+        impact::warn(&effects, output, false)?;
+        confirm::ask("Apply this change?")?;
+    }
+    alter(dry_run)?;
     let verb = if dry_run { "would change" } else { "changed" };
-    let name = if name.is_empty() { "(default)" } else { &name };
-    actions.did(name, &format!("{verb} {} of {shown}", names.join(", ")))?;
+    let name = if resource.name.is_empty() { "(default)" } else { &resource.name };
+    actions.did(name, &format!("{verb} {names} of {resource}"))?;
+    if dry_run || effects.may_remove_records() {
+        actions.detail("changes", json!(effects.values));
+        actions.detail("records_at_risk", json!(effects.at_risk));
+        actions.detail("uncounted_risks", json!(effects.uncounted));
+    }
+    if !asks {
+        values.iter().try_for_each(|line| actions.say(line))?;
+        impact::warn(&effects, output, dry_run)?;
+    }
     actions.finish("leave out --dry-run to change")
 }

@@ -3,14 +3,20 @@
 use std::io::Read as _;
 use std::path::{Path, PathBuf};
 
+use super::report::{failure_lines, show};
+use crate::configs::impact;
+use crate::confirm;
 use crate::connect::Connect;
 use crate::error::{CliError, Exit};
 use crate::output::{Output, say};
-use crate::table::Table;
-use logbus_client::read_text;
 use logbus_client::text_file::decoded;
-use logbus_ops::manifest::{self, Action, Change, Declared, Done, Kind, Kinds, Unknown};
+use logbus_model::SuggestedCommand;
+use logbus_ops::configs::impact::Impact;
+use logbus_ops::manifest::{self, Action, Change, Declared, Done, Kinds, MAX_BYTES, Rejection, Unknown};
 use logbus_ops::{OpsError, Result as OpsResult};
+
+/// Rejections listed in one error.
+const MAX_LISTED: usize = 20;
 
 /// Show how a cluster differs from a file; changes nothing. Ends with 5 when it does
 #[derive(Debug, clap::Args)]
@@ -39,6 +45,10 @@ The file:
 
 What the file does not say is left as it is. A password cannot be compared, only whether there is one.
 
+The cluster validates the changes; the exit code is 1 if it rejects any.
+Limits: 64 MiB, and 3,000,000 keys and values with aliases expanded
+(about 100,000 topics with ten configs each).
+
 Examples:
   logbus plan -f cluster.yaml
   logbus plan -f cluster.yaml -o json; test $? -eq 5 && echo drift")]
@@ -56,6 +66,9 @@ pub struct PlanArgs {
 #[command(after_help = "\
 `logbus plan --help` shows the form of the file.
 
+All changes are validated first. If the cluster rejects one, nothing is changed.
+A config change that deletes records needs confirmation on a terminal.
+
 Examples:
   logbus apply -f cluster.yaml
   logbus apply -f cluster.yaml --prune          shows what would be deleted, and changes nothing
@@ -63,10 +76,10 @@ Examples:
 pub struct ApplyArgs {
     #[command(flatten)]
     file: File,
-    /// Ask what would be done, change nothing
+    /// Validate and show the changes; change nothing
     #[arg(long)]
     dry_run: bool,
-    /// Delete what --prune finds; without it, nothing is changed when there is something to delete
+    /// Delete what --prune finds, and do not ask before a config change that deletes records
     #[arg(short, long, alias = "execute")]
     yes: bool,
     #[command(flatten)]
@@ -91,17 +104,44 @@ struct File {
 
 impl File {
     fn read(&self) -> Result<Declared, CliError> {
-        let read = if self.file == Path::new("-") {
-            let mut bytes = Vec::new();
-            std::io::stdin().read_to_end(&mut bytes).and_then(|_| decoded(bytes))
-        } else {
-            read_text(&self.file)
+        let text = self.text().map_err(|e| CliError::file("read", &self.file, &e))?;
+        let Some(text) = text else {
+            let message = format!("{}: the manifest exceeds the limit of {} MiB", self.file.display(), MAX_BYTES >> 20);
+            return Err(CliError::failed(message).with_hint("split it into several files"));
         };
-        let text = read.map_err(|e| CliError::file("read", &self.file, &e))?;
         let declared = Declared::parse(&text).map_err(|e| {
             CliError::failed(format!("{}: {e}", self.file.display())).with_hint("`logbus plan --help` shows the form")
         })?;
+        if declared.is_empty() {
+            let message = "the manifest is empty: it has no topics, configs, quotas, users or acls";
+            return Err(CliError::failed(format!("{}: {message}", self.file.display()))
+                .with_hint("`logbus export` writes one; `topics: {}` declares that there are no topics"));
+        }
         Ok(declared)
+    }
+
+    /// Reads the file, or returns `None` as soon as it exceeds the limit.
+    fn text(&self) -> std::io::Result<Option<String>> {
+        let input: Box<dyn std::io::Read> = if self.file == Path::new("-") {
+            Box::new(std::io::stdin())
+        } else {
+            Box::new(std::fs::File::open(&self.file)?)
+        };
+        let mut bytes = Vec::new();
+        input.take(MAX_BYTES as u64 + 1).read_to_end(&mut bytes)?;
+        (bytes.len() <= MAX_BYTES).then(|| decoded(bytes)).transpose()
+    }
+
+    fn command(&self, subcommand: &'static str) -> SuggestedCommand {
+        let command = SuggestedCommand::new(subcommand).option("-f", self.file.display());
+        let flags = [(self.prune, "--prune"), (self.allow_unknown, "--allow-unknown")];
+        flags.into_iter().filter(|(is_set, _)| *is_set).fold(command, |command, (_, flag)| command.flag(flag))
+    }
+
+    fn rejection(&self, rejected: &[Rejection<'_>]) -> CliError {
+        let message = format!("{} failed validation; nothing was changed", self.file.display());
+        let hint = format!("correct this, then check again with `{}`", self.command("apply").flag("--dry-run"));
+        CliError::failed(message).with_details(rejection_lines(rejected)).with_hint(hint)
     }
 
     /// Nothing of a file is done while one of its names is not known.
@@ -112,12 +152,11 @@ impl File {
         Err(error.with_hint("--allow-unknown takes it as it stands, where the cluster has a plugin that knows it"))
     }
 
-    fn compare(&self, connect: &Connect) -> Result<Vec<Change>, CliError> {
-        let declared = self.read()?;
+    fn compare(&self, declared: &Declared, connect: &Connect) -> Result<Vec<Change>, CliError> {
         // A name that is nearly one of ours is misspelt; a cluster of others may know the rest.
         let mut unknown = if self.allow_unknown { Vec::new() } else { declared.unknown_names() };
         self.refuse(unknown.iter().filter(|unknown| unknown.nearest.is_some()))?;
-        let (prune, wanted) = (self.prune, &declared);
+        let (prune, wanted) = (self.prune, declared);
         let (changes, names) = connect.run(|cluster| async move {
             let here = cluster.metadata(logbus_client::Topics::None).await?.cluster_id;
             locked(wanted, here.as_deref())?;
@@ -148,37 +187,105 @@ fn locked(declared: &Declared, here: Option<&str>) -> OpsResult<()> {
     }
 }
 
+fn rejection_lines(rejected: &[Rejection<'_>]) -> Vec<String> {
+    let mut lines = failure_lines(rejected.iter().map(|rejection| (rejection.change, rejection.reason.as_str())));
+    let more = lines.len().saturating_sub(MAX_LISTED);
+    lines.truncate(MAX_LISTED);
+    lines.extend((more > 0).then(|| format!("and {more} more")));
+    lines
+}
+
+/// Validates the changes and previews their effects.
+fn check<'a>(changes: &'a [Change], connect: &Connect) -> Result<(Vec<Rejection<'a>>, Impact), CliError> {
+    if changes.is_empty() {
+        return Ok((Vec::new(), Impact::default()));
+    }
+    connect.run_shown("validating the changes", |cluster| async move {
+        let validation = manifest::validate(&cluster, changes).await?;
+        let mut impact = manifest::preview(&cluster, changes).await?;
+        impact.min_isr.extend(validation.min_isr);
+        Ok::<_, OpsError>((validation.rejected, impact))
+    })
+}
+
 impl PlanArgs {
     /// Runs the command.
     pub fn run(self) -> Result<Exit, CliError> {
-        let changes = self.file.compare(&self.connect)?;
-        show(&changes, &self.output)?;
+        let declared = self.file.read()?;
+        let changes = self.file.compare(&declared, &self.connect)?;
+        let (rejected, effects) = check(&changes, &self.connect)?;
+        show(&changes, &effects, &self.output)?;
         if changes.is_empty() {
             return Ok(Exit::Done);
         }
+        impact::warn(&effects, &self.output, true)?;
+        // Drift is often checked with read-only credentials and without the passwords; that must not fail a valid file.
+        let allowed = if self.file.allow_unknown { declared.unknown_names() } else { Vec::new() };
+        let (unverified, invalid): (Vec<_>, Vec<_>) = rejected.into_iter().partition(|rejection| {
+            rejection.depends_on_caller || allowed.iter().any(|unknown| rejection.reason.contains(&unknown.name))
+        });
+        if !unverified.is_empty() {
+            note!(
+                "warning: `apply` would fail here on these changes:\n  {}",
+                rejection_lines(&unverified).join("\n  ")
+            );
+        }
+        if !invalid.is_empty() {
+            return Err(self.file.rejection(&invalid));
+        }
         let error = CliError::failed(format!("the cluster differs from {}", self.file.file.display()));
-        let prune = if self.file.prune { " --prune" } else { "" };
-        let hint = format!("`logbus apply -f {}{prune}` makes it so", self.file.file.display());
-        Err(error.with_exit(Exit::ConditionFails).with_hint(hint))
+        Err(error.with_exit(Exit::ConditionFails).with_hint(format!("`{}` makes it so", self.file.command("apply"))))
     }
 }
 
 impl ApplyArgs {
     /// Runs the command.
     pub fn run(self) -> Result<Exit, CliError> {
-        let changes = self.file.compare(&self.connect)?;
-        show(&changes, &self.output)?;
-        if changes.is_empty() || self.dry_run {
+        let changes = self.file.compare(&self.file.read()?, &self.connect)?;
+        let (rejected, effects) = check(&changes, &self.connect)?;
+        show(&changes, &effects, &self.output)?;
+        if !rejected.is_empty() {
+            return Err(self.file.rejection(&rejected));
+        }
+        if changes.is_empty() {
             return Ok(Exit::Done);
         }
         let deletes = changes.iter().filter(|change| change.action == Action::Delete).count();
-        if deletes > 0 && !self.yes {
+        let awaits_yes = deletes > 0 && !self.yes;
+        impact::warn(&effects, &self.output, self.dry_run || awaits_yes)?;
+        if self.dry_run {
+            let impossible: Vec<_> = changes.iter().filter_map(|c| Some((c, c.impossible.as_deref()?))).collect();
+            let exit = Exit::after(impossible.len(), changes.len());
+            print_failures(impossible, "`apply` skips this change and makes the others");
+            say_or_note(&self.output, "Nothing was changed: leave out --dry-run to apply.\n")?;
+            return Ok(exit);
+        }
+        if awaits_yes {
             say_or_note(&self.output, &format!("Nothing was changed: add --yes to delete {deletes} of these.\n"))?;
             return Ok(Exit::Done);
         }
+        if impact::needs_confirmation(&effects, self.yes) {
+            confirm::ask("Apply these changes?")?;
+        }
         let these = &changes;
-        let done = self.connect.run(|cluster| async move { manifest::carry_out(&cluster, these).await })?;
-        report(&done, &self.output)
+        let apply = |cluster| async move { manifest::carry_out(&cluster, these).await };
+        let done = self.connect.run_shown("applying the changes", apply)?;
+        self.report(&done)
+    }
+
+    fn report(&self, done: &[Done<'_>]) -> Result<Exit, CliError> {
+        let failed: Vec<_> =
+            done.iter().filter_map(|(change, result)| Some((*change, result.as_ref().err()?.as_str()))).collect();
+        let count = failed.len();
+        print_failures(failed, &format!("`{}` shows what is left to do", self.file.command("plan")));
+        say_or_note(&self.output, &format!("done: {} of {} changes\n", done.len() - count, done.len()))?;
+        Ok(Exit::after(count, done.len()))
+    }
+}
+
+fn print_failures(failures: Vec<(&Change, &str)>, hint: &str) {
+    for line in failure_lines(failures) {
+        CliError::failed(line).with_hint(hint).print();
     }
 }
 
@@ -188,69 +295,6 @@ fn say_or_note(output: &Output, text: &str) -> Result<(), CliError> {
     }
     note!("{}", text.trim_end());
     Ok(())
-}
-
-fn report(done: &[Done<'_>], output: &Output) -> Result<Exit, CliError> {
-    let failed: Vec<&Done<'_>> = done.iter().filter(|(_, answer)| answer.is_err()).collect();
-    for (change, answer) in &failed {
-        let Err(why) = answer else { continue };
-        let what = if change.what.is_empty() { String::new() } else { format!(", {}", change.what) };
-        CliError::failed(format!("{} {}{what}: {why}", kind(change.kind), change.name))
-            .with_hint("`logbus plan -f FILE` shows what is left to do")
-            .print();
-    }
-    say_or_note(output, &format!("done: {} of {} changes\n", done.len() - failed.len(), done.len()))?;
-    Ok(match failed.len() {
-        0 => Exit::Done,
-        n if n == done.len() => Exit::Failed,
-        _ => Exit::Partly,
-    })
-}
-
-fn show(changes: &[Change], output: &Output) -> Result<(), CliError> {
-    if changes.is_empty() && output.is_table() {
-        return say("Nothing has to change.\n");
-    }
-    let names = || changes.iter().map(|change| change.name.clone()).collect();
-    output.print("changes", &changes, names, |_| table(changes))?;
-    let count = |action| changes.iter().filter(|change| change.action == action).count();
-    if output.is_table() {
-        let (new, other, gone) = (count(Action::Create), count(Action::Change), count(Action::Delete));
-        say(&format!("{new} to create, {other} to change, {gone} to delete\n"))?;
-    }
-    Ok(())
-}
-
-const fn kind(kind: Kind) -> &'static str {
-    match kind {
-        Kind::Topic => "topic",
-        Kind::Broker => "broker",
-        Kind::Group => "group",
-        Kind::Quota => "quota",
-        Kind::User => "user",
-        Kind::Acl => "acl",
-    }
-}
-
-fn table(changes: &[Change]) -> Table {
-    let mut table = Table::new(&["ACTION", "KIND", "NAME", "WHAT", "NOW", "WANTED", "NOTE"]);
-    for change in changes {
-        let action = match change.action {
-            Action::Create => "+ create",
-            Action::Change => "~ change",
-            Action::Delete => "- delete",
-        };
-        table.row([
-            action.to_owned(),
-            kind(change.kind).to_owned(),
-            change.name.clone(),
-            change.what.clone(),
-            change.now.clone().unwrap_or_default(),
-            change.wanted.clone().unwrap_or_default(),
-            change.impossible.as_ref().map(|why| format!("cannot be done: {why}")).unwrap_or_default(),
-        ]);
-    }
-    table
 }
 
 #[cfg(test)]

@@ -9,6 +9,7 @@ use crate::error::{CliError, Exit};
 use crate::output::say;
 use crate::partial_answer::PartialAnswer;
 use crate::yaml;
+use logbus_model::SuggestedCommand;
 use logbus_ops::manifest::{self, Kinds};
 
 /// Write down what a cluster has, as a file that `plan` and `apply` read
@@ -89,7 +90,7 @@ impl Args {
             say(&text)?;
         } else {
             std::fs::write(&self.out, text).map_err(|e| CliError::file("write", &self.out, &e))?;
-            note!("next: logbus plan -f {}", self.out.display());
+            note!("next: {}", SuggestedCommand::new("plan").option("-f", self.out.display()));
         }
         Ok(untold.end(true))
     }

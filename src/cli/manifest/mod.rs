@@ -2,6 +2,7 @@
 
 mod change;
 mod export;
+mod report;
 
 pub use change::{ApplyArgs, PlanArgs};
 pub use export::Args as ExportArgs;

@@ -14,10 +14,15 @@ use crate::output::{Output, say};
 use crate::table::Table;
 use crate::{human, terminal};
 use logbus_client::{At, read_text};
+use logbus_model::SuggestedCommand;
+use logbus_ops::configs::impact::min_isr_above;
 use logbus_ops::reassign::apply::{self, Order, Seen};
 use logbus_ops::reassign::prior_throttles::PriorThrottles;
 use logbus_ops::reassign::throttle::Limits;
 use logbus_ops::reassign::{Plan, file, name};
+
+/// Copies smaller than this are over before a throttle would matter.
+const UNTHROTTLED_WARNING_BYTES: u64 = 50_000_000;
 
 /// How moves are carried out.
 #[derive(Clone, Debug, clap::Args)]
@@ -106,7 +111,26 @@ pub fn read(path: &Path) -> Result<BTreeMap<At, Vec<i32>>, CliError> {
     Ok(file::replicas(&entries))
 }
 
+/// Warns if the plan leaves a topic with fewer replicas than its `min.insync.replicas`.
+pub fn warn_min_isr(connect: &Connect, plan: &Plan) -> Result<(), CliError> {
+    let mut factors: BTreeMap<String, usize> = BTreeMap::new();
+    for shrinking in plan.moves.iter().filter(|m| m.to.len() < m.from.len()) {
+        let factor = factors.entry(shrinking.topic.clone()).or_insert(usize::MAX);
+        *factor = shrinking.to.len().min(*factor);
+    }
+    if !factors.is_empty() {
+        let excesses = connect.run(|cluster| async move { min_isr_above(&cluster, &factors).await })?;
+        crate::configs::impact::warn_min_isr(&excesses);
+    }
+    Ok(())
+}
+
 impl Carrying {
+    /// Whether [`Carrying::carry_out`] returns only after the reassignment has finished.
+    pub fn waits(&self) -> bool {
+        !self.no_wait
+    }
+
     /// Carries a plan out. The way back is written to `undo` if the operator named no file.
     pub fn carry_out(&self, connect: &Connect, output: &Output, plan: &Plan, undo: &Path) -> Result<Exit, CliError> {
         let mut actions = Actions::new(output, "move", "partition", false)?;
@@ -116,8 +140,11 @@ impl Carrying {
         }
         let undo = self.undo.as_deref().unwrap_or(undo);
         let order = Order { throttle: self.throttle, undo };
+        if self.throttle.is_none() && plan.bytes() >= UNTHROTTLED_WARNING_BYTES {
+            note!("warning: copying without a throttle can slow down clients; see --throttle");
+        }
         let bar = Bar::over(plan.bytes());
-        let back = format!("the way back: logbus partitions reassign apply {}", undo.display());
+        let back = format!("the way back: {}", SuggestedCommand::new("partitions reassign apply").arg(undo.display()));
         let interrupted = connect.run(|cluster| async move {
             let throttle = apply::start(&cluster, plan, order).await?;
             if self.no_wait {
@@ -154,13 +181,13 @@ impl Carrying {
         actions.finish("")?;
         note!("{back}");
         if is_under_way {
-            let next = "next: logbus partitions reassign status";
+            let status = SuggestedCommand::new("partitions reassign status");
             match self.throttle {
                 Some(_) => note!(
-                    "{next} {}   shows how far it is; the throttle stays until this is run after the end",
-                    undo.display()
+                    "next: {}   shows how far it is; the throttle stays until this is run after the end",
+                    status.arg(undo.display())
                 ),
-                None => note!("{next}   shows how far it is"),
+                None => note!("next: {status}   shows how far it is"),
             }
         }
         Ok(if interrupted { Exit::Partly } else { Exit::Done })

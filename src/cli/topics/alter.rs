@@ -63,6 +63,7 @@ impl Args {
             Ok::<_, CliError>(plan::replication_factor(&gather(&cluster, Some(&names)).await?, factor))
         });
         let plan = planned?.map_err(logbus_ops::OpsError::from)?;
+        carry_out::warn_min_isr(&self.connect, &plan)?;
         if self.dry_run {
             carry_out::show(&plan, &self.output)?;
             if !plan.moves.is_empty() && self.output.is_table() {

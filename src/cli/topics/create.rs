@@ -59,7 +59,10 @@ impl Args {
         let wanted: Vec<NewTopic> = self.names.iter().map(new).collect();
         let dry_run = self.dry_run;
         self.output.check(&[(); 0], |_| table(&[]))?;
-        let outcomes = self.connect.run(|cluster| async move { topics::create(&cluster, &wanted, dry_run).await })?;
+        let (outcomes, min_isr) = self
+            .connect
+            .run(|cluster| async move { topics::create_checking_min_isr(&cluster, &wanted, dry_run).await })?;
+        crate::configs::impact::warn_min_isr(&min_isr);
         let (there, outcomes): (Vec<_>, Vec<_>) = outcomes.into_iter().partition(|outcome| {
             let exists = outcome.result.as_ref().is_err_and(|r| r.code == ErrorCode::TopicAlreadyExists);
             self.if_not_exists && exists

@@ -145,3 +145,63 @@ fn settings_of_a_group_that_has_no_members_yet_are_applied_once() {
     bench.done(&format!("apply -f {}", file.display()));
     assert_eq!(bench.done(&format!("plan -f {}", file.display())).out, "Nothing has to change.\n");
 }
+
+#[test]
+fn a_change_that_the_cluster_rejects_stops_the_whole_file() {
+    let bench = Bench::new();
+    bench.done("topics create clicks -p 1");
+    let before = bench.done("export").out;
+    for (invalid, reason) in [
+        ("  clicks: {partitions: 4, configs: {cleanup.policy: compacted}}", "compacted"),
+        ("  wide: {replication_factor: 3}", "replication factor"),
+        ("  'a b': {}", "a b"),
+        ("  a.b: {}\n  a_b: {}", "collides"),
+        ("configs: {all_brokers: {log.retention.ms: soon}}", "soon"),
+        ("quotas: [{entity: {user: a}, limits: {producer_byte_rate: -5}}]", "producer_byte_rate"),
+        ("users: {a: {SCRAM-SHA-256: {iterations: 1, password_env: PATH}}}", "iterations"),
+    ] {
+        let file = bench.file(&format!("topics:\n  valid: {{}}\n{invalid}\n"));
+        for command in ["plan", "apply --dry-run", "apply"] {
+            let ran = bench.run(&format!("{command} -f {}", file.display()));
+            let is_named = ran.err.contains("failed validation") && ran.err.contains(reason);
+            assert!(ran.code == 1 && is_named, "{command}, {invalid}: {}", ran.err);
+        }
+    }
+    assert_eq!(bench.done("export").out, before);
+}
+
+#[test]
+fn a_dry_run_exits_as_the_real_run_would() {
+    let bench = Bench::new();
+    bench.done("topics create clicks -p 6");
+    let file = bench.file("topics: {clicks: {partitions: 3}, orders: {}}");
+    assert_eq!(bench.run(&format!("apply --dry-run -f {}", file.display())).code, 4);
+
+    let file = bench.file("topics: {orders: {}}\nusers: {a: {SCRAM-SHA-256: {iterations: 4096, password_env: UNSET}}}");
+    let exits =
+        ["plan", "apply --dry-run", "apply"].map(|verb| bench.run(&format!("{verb} -f {}", file.display())).code);
+    assert_eq!(exits, [5, 1, 1], "checking for drift needs no password");
+    assert_eq!(bench.done("topics list -o name").out, "clicks\n");
+}
+
+#[test]
+fn an_empty_manifest_is_an_error() {
+    let dir = tempfile::tempdir().unwrap();
+    let path = dir.path().join("cluster.yaml");
+    for text in ["", "\n", "\u{feff}", "# topics: {}\n", "---\n", "{}", "topics:\n", "owns: [team.]\n"] {
+        fs::write(&path, text).unwrap();
+        for verb in ["plan", "apply"] {
+            let ran = ran(logbus([verb, "-f"]).arg(&path).output().unwrap());
+            assert!(ran.code == 1 && ran.err.contains("the manifest is empty"), "{text:?}: {}", ran.err);
+        }
+    }
+}
+
+#[test]
+fn topics_beyond_one_controller_batch_are_created() {
+    let bench = Bench::new();
+    let others: String = (1..1700).map(|n| format!("  t{n}: *shared\n")).collect();
+    let shared = "{partitions: 1, configs: {retention.ms: 1, segment.ms: 60000, flush.ms: 9, retention.bytes: 9}}";
+    let file = bench.file(&format!("topics:\n  t0: &shared {shared}\n{others}"));
+    assert!(bench.done(&format!("apply -f {}", file.display())).out.ends_with("done: 1700 of 1700 changes\n"));
+}

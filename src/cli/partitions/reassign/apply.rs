@@ -28,6 +28,7 @@ impl Args {
     pub(super) fn run(self) -> Result<Exit, CliError> {
         let wanted = carry_out::read(&self.plan)?;
         let plan = self.connect.run(|cluster| async move { apply::plan_of(&cluster, &wanted).await })?;
+        carry_out::warn_min_isr(&self.connect, &plan)?;
         if self.dry_run {
             carry_out::show(&plan, &self.output)?;
             if !plan.moves.is_empty() && self.output.is_table() {

@@ -1,0 +1,114 @@
+//! Shows what config changes do, for `configs`, `topics`, `plan` and `apply`.
+
+use crate::error::CliError;
+use crate::output::{Output, say};
+use crate::{confirm, human};
+use logbus_model::SortRows as _;
+use logbus_ops::configs::impact::{Cause, Effective, Impact, MinIsrExcess, RecordsAtRisk, ValueChange};
+use logbus_ops::configs::{ResourceType, Source};
+
+/// Topics listed in one warning; a broker default may reach thousands.
+const MAX_LISTED: usize = 20;
+
+/// Formats a change as `retention.ms: 604800000 (7d, default) -> 1000 (1s)`.
+pub fn value_line(change: &ValueChange) -> String {
+    let show = |value: &Option<Effective>| match value {
+        _ if change.sensitive => "(secret)".to_owned(),
+        Some(value) => value_text(change, value),
+        None => "(not set or unknown)".to_owned(),
+    };
+    format!("{}: {} -> {}", change.name, show(&change.old), show(&change.new))
+}
+
+fn value_text(change: &ValueChange, value: &Effective) -> String {
+    let readable = match value.value.trim().parse::<i64>() {
+        Ok(-1) if change.name.contains("retention.") => Some("unlimited".to_owned()),
+        Ok(ms @ 1000..) if change.name.ends_with(".ms") => Some(human::millis(ms)),
+        Ok(bytes @ 1024..) if change.name.ends_with(".bytes") => Some(human::size(bytes)),
+        _ => None,
+    };
+    let notes: Vec<String> = readable.into_iter().chain(inherited_from(change, value).map(str::to_owned)).collect();
+    let text = if value.value.is_empty() { "\"\"" } else { &value.value };
+    if notes.is_empty() { text.to_owned() } else { format!("{text} ({})", notes.join(", ")) }
+}
+
+/// Names the level that a value comes from, unless it is set on the resource itself.
+pub fn inherited_from(change: &ValueChange, value: &Effective) -> Option<&'static str> {
+    let is_broker = change.resource.kind == ResourceType::Broker;
+    match value.source {
+        Source::Default => Some("default"),
+        Source::StaticBroker => Some("broker file"),
+        Source::DynamicBrokerDefault if !(is_broker && change.resource.name.is_empty()) => Some("all brokers"),
+        Source::DynamicBroker if !is_broker => Some("broker"),
+        _ => None,
+    }
+}
+
+fn risk_lines(risk: &RecordsAtRisk) -> Vec<String> {
+    let (records, total) = (human::grouped(risk.records), human::grouped(risk.total_records));
+    let why = match risk.cause {
+        Cause::RetentionMs(ms) => format!("older than {}", human::millis(ms)),
+        Cause::RetentionBytes(bytes) => format!("beyond {} per partition", human::size(bytes)),
+        Cause::Compaction => "all but the latest of each key".to_owned(),
+        Cause::MinCompactionLagMs(ms) => format!("superseded and older than {}", human::millis(ms)),
+        Cause::DeleteRetentionMs(ms) => format!("tombstones older than {}", human::millis(ms)),
+        _ => "no longer retained".to_owned(),
+    };
+    let bound = if matches!(risk.cause, Cause::RetentionBytes(_)) { "about" } else { "up to" };
+    let counted = format!("{}: {bound} {records} of {total} records ({why})", risk.topic);
+    let partitions = logbus_watch::format::plural(risk.uncounted_partitions, "partition", "partitions");
+    let uncounted = format!("{}: unknown number of records in {partitions} ({why})", risk.topic);
+    let lines = [(risk.records > 0, counted), (risk.uncounted_partitions > 0, uncounted)];
+    lines.into_iter().filter_map(|(applies, line)| applies.then_some(line)).collect()
+}
+
+fn listed(mut lines: Vec<String>) -> String {
+    let more = lines.len().saturating_sub(MAX_LISTED);
+    lines.truncate(MAX_LISTED);
+    lines.extend((more > 0).then(|| format!("and {more} more")));
+    lines.iter().map(|line| format!("\n  {line}")).collect()
+}
+
+/// Describes the records that the changes remove, the largest loss first.
+fn removal_warning(impact: &Impact) -> Option<String> {
+    let mut risks: Vec<&RecordsAtRisk> = impact.at_risk.iter().collect();
+    risks.sort_rows_by_key(|risk| std::cmp::Reverse(risk.records));
+    let verb = if risks.iter().any(|risk| risk.records > 0) { "deletes" } else { "may delete" };
+    let lines = risks.into_iter().flat_map(risk_lines).chain(impact.uncounted.iter().cloned());
+    impact
+        .may_remove_records()
+        .then(|| format!("warning: this change {verb} records permanently:{}", listed(lines.collect())))
+}
+
+/// Prints the warnings of an impact. In a preview for a user, the records at risk are part of the result on stdout.
+pub fn warn(impact: &Impact, output: &Output, is_preview: bool) -> Result<(), CliError> {
+    match removal_warning(impact) {
+        Some(text) if is_preview && output.is_table() && !output.is_arranged() => say(&format!("{text}\n"))?,
+        Some(text) => note!("{text}"),
+        None => {}
+    }
+    warn_min_isr(&impact.min_isr);
+    Ok(())
+}
+
+/// Warns about topics whose `min.insync.replicas` exceeds their replication factor.
+pub fn warn_min_isr(excesses: &[MinIsrExcess]) {
+    if excesses.is_empty() {
+        return;
+    }
+    let line = |excess: &MinIsrExcess| {
+        let MinIsrExcess { topic, min_insync_replicas, replication_factor, .. } = excess;
+        format!("{topic}: min.insync.replicas={min_insync_replicas}, replication factor {replication_factor}")
+    };
+    note!(
+        "warning: min.insync.replicas exceeds the replication factor:{}\n  \
+         Writes with acks=all fail while any replica is out of the ISR.\n  \
+         Older Kafka versions reject them always.",
+        listed(excesses.iter().map(line).collect())
+    );
+}
+
+/// Whether to ask before making the changes.
+pub fn needs_confirmation(impact: &Impact, yes: bool) -> bool {
+    impact.may_remove_records() && !yes && confirm::is_interactive()
+}

@@ -1,0 +1,159 @@
+//! Prints the changes of `plan` and `apply`, and their failures.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use serde::Serialize;
+
+use crate::configs::impact;
+use crate::error::CliError;
+use crate::output::{Output, say};
+use crate::table::Table;
+use crate::terminal;
+use logbus_ops::configs::ResourceType;
+use logbus_ops::configs::impact::{Effective, Impact, RecordsAtRisk, ValueChange};
+use logbus_ops::manifest::{Action, Change, Kind};
+
+const COLUMNS: [&str; 7] = ["ACTION", "KIND", "NAME", "WHAT", "NOW", "WANTED", "NOTE"];
+
+/// A change with its effects.
+#[derive(Serialize)]
+struct Row<'a> {
+    #[serde(flatten)]
+    change: &'a Change,
+    /// The value in effect where the manifest adds an override.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    inherited_now: Option<&'a Effective>,
+    /// The value in effect after the manifest deletes an override.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    inherited_after: Option<&'a Effective>,
+    /// Listed with the first config change of the topic, or else of the brokers.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    records_at_risk: Vec<&'a RecordsAtRisk>,
+    #[serde(skip)]
+    value: Option<&'a ValueChange>,
+}
+
+fn rows<'a>(changes: &'a [Change], impact: &'a Impact) -> Vec<Row<'a>> {
+    let key = |value: &'a ValueChange| match (value.resource.kind, value.resource.name.as_str()) {
+        (ResourceType::Topic, name) => (Kind::Topic, name, value.name.as_str()),
+        (ResourceType::Broker, "") => (Kind::Broker, "all", value.name.as_str()),
+        (ResourceType::Broker, id) => (Kind::Broker, id, value.name.as_str()),
+        (_, name) => (Kind::Group, name, value.name.as_str()),
+    };
+    let values: BTreeMap<_, _> = impact.values.iter().map(|value| (key(value), value)).collect();
+    let mut risks: BTreeMap<&str, Vec<&RecordsAtRisk>> = BTreeMap::new();
+    for risk in &impact.at_risk {
+        risks.entry(&risk.topic).or_default().push(risk);
+    }
+    let row = |change: &'a Change| {
+        let value = values.get(&(change.kind, change.name.as_str(), change.what.as_str())).copied();
+        let records_at_risk = match change.kind {
+            Kind::Topic if value.is_some() => risks.remove(change.name.as_str()).unwrap_or_default(),
+            // Changes are sorted with topics first, so what is left comes from a broker default.
+            Kind::Broker if value.is_some() => std::mem::take(&mut risks).into_values().flatten().collect(),
+            _ => Vec::new(),
+        };
+        let inherited_now = value.and_then(|value| value.old.as_ref()).filter(|_| change.now.is_none());
+        let inherited_after = value.and_then(|value| value.new.as_ref()).filter(|_| change.wanted.is_none());
+        Row { change, inherited_now, inherited_after, records_at_risk, value }
+    };
+    changes.iter().map(row).collect()
+}
+
+/// Prints the changes in the chosen format.
+pub(super) fn show(changes: &[Change], impact: &Impact, output: &Output) -> Result<(), CliError> {
+    if changes.is_empty() && output.is_table() {
+        return say("Nothing has to change.\n");
+    }
+    let rows = rows(changes, impact);
+    let names = || changes.iter().map(|change| change.name.clone()).collect();
+    output.print("changes", &rows, names, |wide| {
+        let table = table(&rows, output.is_table());
+        if !wide && !output.is_arranged() && terminal::can_draw() { narrowed(table, changes) } else { table }
+    })?;
+    let count = |action| changes.iter().filter(|change| change.action == action).count();
+    if output.is_table() {
+        let (new, other, gone) = (count(Action::Create), count(Action::Change), count(Action::Delete));
+        say(&format!("{new} to create, {other} to change, {gone} to delete\n"))?;
+    }
+    Ok(())
+}
+
+/// Describes failed changes, one line each. The configs of one resource fail together, and share a line.
+pub(super) fn failure_lines<'a>(failures: impl IntoIterator<Item = (&'a Change, &'a str)>) -> Vec<String> {
+    let failures: Vec<(&Change, &str)> = failures.into_iter().collect();
+    let mut whats: BTreeMap<(Kind, &str, &str), String> = BTreeMap::new();
+    for (change, reason) in &failures {
+        let what = whats.entry((change.kind, &change.name, reason)).or_default();
+        what.extend((!change.what.is_empty()).then(|| format!(", {}", change.what)));
+    }
+    let mut seen = BTreeSet::new();
+    let keys = failures.iter().map(|(change, reason)| (change.kind, change.name.as_str(), *reason));
+    let line = |key: (Kind, &str, &str)| {
+        let what = whats.get(&key).map_or("", String::as_str);
+        // The line names the resource already.
+        let reason = key.2.strip_prefix("cannot change the settings of ").and_then(|rest| rest.split_once(": "));
+        format!("{} {}{what}: {}", kind(key.0), key.1, reason.map_or(key.2, |(_, reason)| reason))
+    };
+    keys.filter(|key| seen.insert(*key)).map(line).collect()
+}
+
+const fn kind(kind: Kind) -> &'static str {
+    match kind {
+        Kind::Topic => "topic",
+        Kind::Broker => "broker",
+        Kind::Group => "group",
+        Kind::Quota => "quota",
+        Kind::User => "user",
+        Kind::Acl => "acl",
+    }
+}
+
+/// Fits the table to a terminal: a new topic gets a row per property, and an empty NOTE column is left out.
+fn narrowed(table: Table, changes: &[Change]) -> Table {
+    let has_notes = changes.iter().any(|change| change.impossible.is_some());
+    let columns = if has_notes { COLUMNS.len() } else { COLUMNS.len() - 1 };
+    let mut narrow = Table::new(&COLUMNS[..columns]);
+    for (mut cells, change) in table.into_parts().1.into_iter().zip(changes) {
+        cells.truncate(columns);
+        let properties = change.new_topic_properties();
+        if properties.is_empty() {
+            narrow.row(cells.clone());
+        }
+        for (name, value) in properties {
+            (cells[3], cells[5]) = (name, value);
+            narrow.row(cells.clone());
+            cells[..3].fill(" ".to_owned());
+        }
+    }
+    narrow
+}
+
+/// Inherited values are shown only to a user; in CSV, an empty cell keeps meaning that there is no override.
+fn table(rows: &[Row<'_>], shows_inherited: bool) -> Table {
+    let mut table = Table::new(&COLUMNS);
+    for row in rows {
+        let change = row.change;
+        let action = match change.action {
+            Action::Create => "+ create",
+            Action::Change => "~ change",
+            Action::Delete => "- delete",
+        };
+        let cell = |own: &Option<String>, inherited: Option<&Effective>| {
+            let inherited = row.value.zip(inherited).filter(|_| shows_inherited).map(|(value, inherited)| {
+                format!("{} ({})", inherited.value, impact::inherited_from(value, inherited).unwrap_or("inherited"))
+            });
+            own.clone().or(inherited).unwrap_or_default()
+        };
+        table.row([
+            action.to_owned(),
+            kind(change.kind).to_owned(),
+            change.name.clone(),
+            change.what.clone(),
+            cell(&change.now, row.inherited_now),
+            cell(&change.wanted, row.inherited_after),
+            change.impossible.as_ref().map(|why| format!("cannot be done: {why}")).unwrap_or_default(),
+        ]);
+    }
+    table
+}
