@@ -95,7 +95,7 @@ pub const EXAMPLES: &[(&str, &str)] = &[
         "brokers drain",
         "logbus brokers drain 3                           says what would move\nlogbus brokers drain 3 --execute --throttle 20MB",
     ),
-    ("brokers rebalance", "logbus brokers rebalance"),
+    ("brokers rebalance", "logbus brokers rebalance\nlogbus brokers rebalance --leaders"),
     (
         "brokers throttle",
         "logbus brokers throttle\nlogbus brokers throttle --rate 20MB\nlogbus brokers throttle --clear",

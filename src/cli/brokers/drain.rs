@@ -1,10 +1,11 @@
 //! `logbus brokers drain` and `rebalance`.
 
+use super::leaders;
 use crate::connect::Connect;
 use crate::error::{CliError, Exit};
 use crate::output::{Output, say};
 use crate::partitions::carry_out::{self, Carrying};
-use logbus_ops::Result as OpsResult;
+use logbus_ops::OpsError;
 use logbus_ops::reassign::leaders::even_leaders;
 use logbus_ops::reassign::{Layout, Plan, apply, balance, gather, plan};
 
@@ -24,9 +25,12 @@ pub struct RebalanceArgs {
     /// How far a broker's bytes may be from the mean, in percent
     #[arg(long, value_name = "PERCENT", default_value_t = 10, value_parser = clap::value_parser!(u8).range(0..=100))]
     tolerance: u8,
-    /// Even out preferred leaders too, by the order of replicas: that copies nothing
+    /// Balance leaders instead: reorder replicas and elect the preferred leaders. Copies no data
     #[arg(long)]
     leaders: bool,
+    /// With --leaders: balance replicas and bytes first, which copies data
+    #[arg(long, requires = "leaders")]
+    replicas: bool,
     #[command(flatten)]
     common: Common,
 }
@@ -49,32 +53,56 @@ struct Common {
 
 impl DrainArgs {
     pub(super) fn run(self) -> Result<Exit, CliError> {
-        let broker = self.broker;
-        self.common.run("drain", |layout| Ok(plan::drain(layout, broker)?))
+        let plan = plan::drain(&self.common.layout()?, self.broker).map_err(OpsError::from)?;
+        self.common.run("drain", &plan)
     }
 }
 
 impl RebalanceArgs {
     pub(super) fn run(self) -> Result<Exit, CliError> {
-        let tolerance = f64::from(self.tolerance) / 100.0;
-        self.common.run("rebalance", |layout| {
-            let plan = balance::rebalance(layout, tolerance);
-            Ok(if self.leaders { even_leaders(layout, &plan) } else { plan })
-        })
+        let common = &self.common;
+        let layout = common.layout()?;
+        let moves_replicas = self.replicas || !self.leaders;
+        let plan = if moves_replicas {
+            balance::rebalance(&layout, f64::from(self.tolerance) / 100.0)
+        } else {
+            Plan::default()
+        };
+        if !self.leaders {
+            return common.run("rebalance", &plan);
+        }
+        let plan = even_leaders(&layout, &plan);
+        if !common.execute {
+            carry_out::show(&plan, &common.output)?;
+            let elects = leaders::preview(&layout, &plan, &common.output)?;
+            if (elects || !plan.moves.is_empty()) && common.output.is_table() {
+                say("Nothing was changed: add --execute to balance the leaders.\n")?;
+            }
+            return Ok(Exit::Done);
+        }
+        let exit = common.run("rebalance", &plan)?;
+        // A new order of the same replicas takes effect at once; new replicas cannot lead before they are in sync.
+        if plan.replicas() > 0 && (exit != Exit::Done || !common.carrying.waits()) {
+            note!("next: logbus partitions elect --all   once the reassignment has finished");
+            return Ok(exit);
+        }
+        Ok(exit.or(leaders::elect(&common.connect, &layout, &plan, &common.output)?))
     }
 }
 
 impl Common {
-    fn run(self, what: &str, goal: impl FnOnce(&Layout) -> OpsResult<Plan>) -> Result<Exit, CliError> {
-        let plan = self.connect.run(|cluster| async move {
+    fn layout(&self) -> Result<Layout, CliError> {
+        self.connect.run(|cluster| async move {
             apply::nothing_moves(&cluster).await?;
-            goal(&gather(&cluster, None).await?)
-        });
-        let plan = plan?;
+            gather(&cluster, None).await
+        })
+    }
+
+    fn run(&self, what: &str, plan: &Plan) -> Result<Exit, CliError> {
         if self.execute {
-            return self.carrying.carry_out(&self.connect, &self.output, &plan, &carry_out::undo_file(what));
+            return self.carrying.carry_out(&self.connect, &self.output, plan, &carry_out::undo_file(what));
         }
-        carry_out::show(&plan, &self.output)?;
+        carry_out::show(plan, &self.output)?;
         if !plan.moves.is_empty() && self.output.is_table() {
             say("Nothing was changed: add --execute to move.\n")?;
         }

@@ -4,6 +4,7 @@ mod api_versions;
 mod can_restart;
 mod describe;
 mod drain;
+mod leaders;
 mod list;
 pub mod log_dirs;
 pub(super) mod throttle;

@@ -10,6 +10,7 @@ use super::throttle::{self, FOLLOWER_RATE, LEADER_RATE};
 use super::{Plan, file, gather, name, requests};
 use crate::{OpsError, Result};
 use logbus_client::{At, Cluster, Topics};
+use logbus_model::SuggestedCommand;
 
 /// How often a move is looked at.
 const LOOK_EVERY: Duration = Duration::from_secs(1);
@@ -60,7 +61,7 @@ pub async fn plan_of(cluster: &Cluster, wanted: &BTreeMap<At, Vec<i32>>) -> Resu
         return Err(OpsError::Blocked {
             message: format!("{}: there is no such partition", name(at)),
             details: Vec::new(),
-            hint: format!("`logbus topics describe {}` shows those there are", at.0),
+            hint: format!("`{}` lists its partitions", SuggestedCommand::new("topics describe").arg(&at.0)),
         });
     }
     Ok(Plan::between(&layout, wanted))

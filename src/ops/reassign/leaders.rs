@@ -60,7 +60,7 @@ fn reach(layout: &Layout, now: &BTreeMap<At, Vec<i32>>, from: i32) -> BTreeMap<i
     let (mut seen, mut queue) = (BTreeSet::from([from]), VecDeque::from([from]));
     while let Some(leader) = queue.pop_front() {
         for (at, replicas) in now.iter().filter(|(_, replicas)| replicas.first() == Some(&leader)) {
-            for id in replicas[1..].iter().copied().filter(|id| layout.brokers.contains_key(id)) {
+            for id in replicas[1..].iter().copied().filter(|id| can_lead(layout, at, *id)) {
                 if seen.insert(id) {
                     reached.insert(id, (at.clone(), leader));
                     queue.push_back(id);
@@ -69,6 +69,34 @@ fn reach(layout: &Layout, now: &BTreeMap<At, Vec<i32>>, from: i32) -> BTreeMap<i
         }
     }
     reached
+}
+
+/// Whether a replica is electable once the plan has run: its broker is up, and it is in the ISR or newly copied.
+fn can_lead(layout: &Layout, at: &At, id: i32) -> bool {
+    let is_lagging = layout.partitions.get(at).is_some_and(|p| p.replicas.contains(&id) && !p.isr.contains(&id));
+    layout.brokers.contains_key(&id) && !is_lagging
+}
+
+/// Returns the partitions that need a preferred leader election after `plan`, each with its new leader. Reordering
+/// replicas alone does not change any leader.
+pub fn elections_after(layout: &Layout, plan: &Plan) -> BTreeMap<At, i32> {
+    let target = plan.target();
+    let needed = layout.partitions.iter().filter_map(|(at, placed)| {
+        let preferred = *target.get(at).unwrap_or(&placed.replicas).first()?;
+        (placed.leader != Some(preferred) && can_lead(layout, at, preferred)).then(|| (at.clone(), preferred))
+    });
+    needed.collect()
+}
+
+/// Counts the partitions that each live broker leads after `elections`.
+pub fn leader_counts(layout: &Layout, elections: &BTreeMap<At, i32>) -> BTreeMap<i32, usize> {
+    let mut counts: BTreeMap<i32, usize> = layout.brokers.keys().map(|id| (*id, 0)).collect();
+    for (at, placed) in &layout.partitions {
+        if let Some(count) = elections.get(at).copied().or(placed.leader).and_then(|id| counts.get_mut(&id)) {
+            *count += 1;
+        }
+    }
+    counts
 }
 
 #[cfg(test)]
@@ -108,6 +136,18 @@ mod tests {
         assert_eq!((plan.replicas(), plan.bytes(), plan.moves.len()), (0, 0, 4));
         let even = layout(&[1, 2, 3], &[&[1, 2], &[2, 3], &[3, 1], &[1, 2]]);
         assert_eq!(even_leaders(&even, &Plan::default()), Plan::default(), "one more than another is even");
+    }
+
+    #[test]
+    fn elections_follow_the_new_order_and_skip_replicas_outside_the_isr() {
+        let mut skewed = layout(&[1, 2, 3], &[&[1, 2, 3], &[1, 2, 3], &[1, 2, 3], &[1, 2, 3]]);
+        skewed.partitions.values_mut().for_each(|placed| placed.isr = vec![1, 2]);
+        let elections = elections_after(&skewed, &even_leaders(&skewed, &Plan::default()));
+        assert_eq!(leader_counts(&skewed, &elections), BTreeMap::from([(1, 2), (2, 2), (3, 0)]));
+
+        let mut failed_over = layout(&[1, 2], &[&[1, 2], &[2, 1]]);
+        failed_over.partitions.values_mut().for_each(|placed| placed.leader = Some(1));
+        assert_eq!(elections_after(&failed_over, &Plan::default()), BTreeMap::from([(("t".to_owned(), 1), 2)]));
     }
 
     #[test]
