@@ -37,7 +37,8 @@ pub(super) fn enter(model: &mut Model) {
     }
 }
 
-/// Opens the last records of the topic or partition under the cursor.
+/// Opens the records of the topic or partition under the cursor: the last ones, or for a group that lags, those from
+/// its committed offset on, because the first of them is the one that a stuck consumer cannot get past.
 pub(super) fn records(model: &mut Model) {
     if model.replay.is_some() {
         return replay::refuse(model);
@@ -48,12 +49,25 @@ pub(super) fn records(model: &mut Model) {
         Some(Reading { topic: topic.to_owned(), partition: Some(partition.parse().ok()?), from: None })
     };
     let reading = match (&model.ui.open, model.ui.screen) {
-        (Some(Open::Topic(_) | Open::Group(_)), _) | (None, Screen::Partitions) => partition(),
+        (Some(Open::Group(_)), _) => partition().map(|reading| Reading { from: first_unread(model, &key), ..reading }),
+        (Some(Open::Topic(_)), _) | (None, Screen::Partitions) => partition(),
         (None, Screen::Topics) => Some(Reading { topic: key, partition: None, from: None }),
         _ => None,
     };
     if let Some(reading) = reading {
-        go(model, model.ui.screen, Open::Records(reading));
+        go(model, model.ui.screen, Open::Records(reading.clone()));
+        read(model, reading);
+    }
+}
+
+/// Returns the offset that the open group reads next in the row with this key, unless it has read everything.
+fn first_unread(model: &Model, key: &str) -> Option<i64> {
+    let row = rows::offsets(model).into_iter().find(|row| rows::key_of(row) == key)?;
+    match row.lag {
+        Some(0) => None,
+        // Offsets below the log start are read from the log start.
+        Some(_) => Some(row.committed.unwrap_or(0)),
+        None => row.committed,
     }
 }
 
@@ -182,7 +196,7 @@ mod tests {
     use super::super::update::{Event, Key, update};
     use super::*;
     use logbus_watch::parts::{Look, Looked, Part};
-    use logbus_watch::samples::{PartitionSample, TopicSample};
+    use logbus_watch::samples::{GroupOffset, GroupSample, PartitionSample, TopicSample};
 
     fn press(model: Model, keys: &str) -> Model {
         let key = |c| match c {
@@ -220,6 +234,30 @@ mod tests {
         assert_eq!(model.ui.cursor[model.ui.screen.index()].key.as_deref(), Some("orders-1"));
         let model = press(model, "<");
         assert_eq!((model.ui.screen, model.ui.open), (Screen::Topics, None));
+    }
+
+    #[test]
+    fn messages_of_a_lagging_partition_start_at_the_committed_offset() {
+        let opened = |keys: &str| {
+            let offset = |partition, committed, lag| GroupOffset {
+                topic: "orders".into(),
+                partition,
+                committed: Some(committed),
+                end: Some(900),
+                lag: Some(lag),
+                ..Default::default()
+            };
+            let offsets = vec![offset(0, 17, 883), offset(1, 900, 0)];
+            let mut model = cluster();
+            model.picture.snapshot.groups = vec![GroupSample { id: "billing".into(), offsets, ..Default::default() }];
+            model.ui.screen = Screen::Groups;
+            model.ui.open = Some(Open::Group("billing".into()));
+            press(model, keys).ui
+        };
+        let stuck = opened("m");
+        assert_eq!(stuck.open, Some(Open::Records(reading(Some(0), Some(17)))));
+        assert_eq!(stuck.sort[stuck.screen.index()].column, 1, "the blocking record is the first row");
+        assert_eq!(opened("jm").open, Some(Open::Records(reading(Some(1), None))));
     }
 
     #[test]

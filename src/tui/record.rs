@@ -76,7 +76,8 @@ impl Tape {
         let bytes = written.map_err(|source| TopError::Unrecorded { path: path.clone(), source })?;
         let time = format::duration_ms(u64::try_from(begun.elapsed().as_millis()).unwrap_or(u64::MAX));
         let (size, path) = (format::bytes(bytes), path.display());
-        Ok(format!("recorded {time} in {path} ({size}); `logbus top --replay {path}` shows it"))
+        let replay = logbus_model::SuggestedCommand::new("top").option("--replay", &path);
+        Ok(format!("recorded {time} in {path} ({size}); `{replay}` shows it"))
     }
 }
 

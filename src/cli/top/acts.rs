@@ -1,9 +1,10 @@
 //! What `top` has done to a cluster, as the commands do it: the same checks, the same words, the same ways back.
 
 use std::collections::BTreeSet;
+use std::sync::Arc;
 
+use super::drain::DrainWatcher;
 use crate::brokers::throttle as rates;
-use crate::connect::shell_word;
 use crate::error::CliError;
 use crate::groups::{delete as group, reset_offsets};
 use crate::human;
@@ -11,7 +12,7 @@ use crate::partitions::{carry_out, elect};
 use crate::table::{Side, Table};
 use crate::topics::{delete as topic, refusal_of};
 use logbus_client::{At, Cluster};
-use logbus_model::TimestampMs;
+use logbus_model::{SuggestedCommand, TimestampMs};
 use logbus_ops::elections::{self, ElectionOutcome, ElectionType};
 use logbus_ops::groups::reset::{self, Scope};
 use logbus_ops::groups::way_back;
@@ -27,23 +28,30 @@ pub(super) struct Hands {
     cluster: Cluster,
     /// The options that name the cluster, for the commands that are shown.
     options: String,
+    /// The replication throttle of a drain, in bytes per second.
+    throttle: u64,
+    drains: Arc<DrainWatcher>,
 }
 
 impl Hands {
-    pub(super) fn new(cluster: Cluster, options: String) -> Hands {
-        Hands { cluster, options }
+    pub(super) fn new(cluster: Cluster, options: String, throttle: u64) -> Hands {
+        Hands { cluster, options, throttle, drains: Arc::default() }
+    }
+
+    pub(super) fn drains(&self) -> Arc<DrainWatcher> {
+        Arc::clone(&self.drains)
     }
 }
 
 impl Operator for Hands {
     async fn foresee(&self, act: Act) -> Told<Foreseen> {
-        let Found { says, table, plan } = look_up(&self.cluster, &act).await.map_err(|e| e.lines())?;
-        let command = format!("logbus {}{}", command(&act), self.options);
+        let Found { says, table, plan } = look_up(&self.cluster, &act, self.throttle).await.map_err(|e| e.lines())?;
+        let command = on_cluster(&command(&act, self.throttle), &self.options);
         Ok(Foreseen { act, says, sheet: table.map(sheet).unwrap_or_default(), command, plan })
     }
 
     async fn carry_out(&self, foreseen: Foreseen) -> Told<Vec<String>> {
-        carry_out_on(&self.cluster, &foreseen.act, foreseen.plan).await.map_err(|e| e.lines())
+        carry_out_on(self, &foreseen.act, foreseen.plan).await.map_err(|e| e.lines())
     }
 }
 
@@ -53,26 +61,42 @@ fn sheet(table: Table) -> Sheet {
 }
 
 /// The command that does the same, without the options that name the cluster.
-fn command(act: &Act) -> String {
+fn command(act: &Act, throttle: u64) -> SuggestedCommand {
+    let new = SuggestedCommand::new;
     match act {
-        Act::Elect(topic, partition) => format!("partitions elect {}", place(topic, *partition)),
-        Act::DeleteTopic(topic) => format!("topics delete {topic} --yes"),
+        Act::Elect(topic, partition) => new("partitions elect").arg(place(topic, *partition)),
+        Act::DeleteTopic(topic) => new("topics delete").arg(topic).flag("--yes"),
         Act::ResetOffsets(group, to) => {
-            let to = match to {
-                ResetTo::Earliest => "--to-earliest".to_owned(),
-                ResetTo::Latest => "--to-latest".to_owned(),
-                ResetTo::Time(time) => format!("--to-datetime {}", shell_word(time)),
+            let reset = new("groups reset-offsets").arg(group).flag("--all-topics");
+            let reset = match to {
+                ResetTo::Earliest => reset.flag("--to-earliest"),
+                ResetTo::Latest => reset.flag("--to-latest"),
+                ResetTo::Time(time) => reset.option("--to-datetime", time),
             };
-            format!("groups reset-offsets {} --all-topics {to} --execute", shell_word(group))
+            reset.flag("--execute")
         }
-        Act::DeleteGroup(group) => format!("groups delete {} --yes", shell_word(group)),
-        Act::Drain(broker) => format!("brokers drain {broker} --execute --no-wait"),
-        Act::CancelMoves(None) => "partitions reassign cancel --yes".to_owned(),
+        Act::DeleteGroup(group) => new("groups delete").arg(group).flag("--yes"),
+        Act::Drain(broker) => new("brokers drain").arg(broker).option("--throttle", rate(throttle)).flag("--execute"),
+        Act::CancelMoves(None) => new("partitions reassign cancel").flag("--yes"),
         Act::CancelMoves(Some((topic, partition))) => {
-            format!("partitions reassign cancel --partition {topic}:{partition} --yes")
+            new("partitions reassign cancel").option("--partition", place(topic, Some(*partition))).flag("--yes")
         }
-        Act::ClearThrottles => "brokers throttle --clear".to_owned(),
+        Act::ClearThrottles => new("brokers throttle").flag("--clear"),
     }
+}
+
+/// Adds the options that name the cluster. They go before a `--`, after which they would be read as names.
+pub(super) fn on_cluster(command: &SuggestedCommand, options: &str) -> String {
+    let line = command.to_string();
+    match line.split_once(" -- ").filter(|(before, _)| !before.contains('\'')) {
+        Some((before, names)) => format!("{before}{options} -- {names}"),
+        None => line + options,
+    }
+}
+
+/// Formats a rate exactly, as `--throttle` takes it.
+fn rate(bytes: u64) -> String {
+    if bytes.is_multiple_of(1_000_000) { format!("{}MB", bytes / 1_000_000) } else { bytes.to_string() }
 }
 
 /// A topic or a partition, as commands take it.
@@ -87,7 +111,7 @@ struct Found {
     plan: Option<Plan>,
 }
 
-async fn look_up(cluster: &Cluster, act: &Act) -> Result<Found, CliError> {
+async fn look_up(cluster: &Cluster, act: &Act, drain_rate: u64) -> Result<Found, CliError> {
     match act {
         Act::Elect(topic, partition) => {
             let wanted = elect::expand(cluster, &[place(topic, *partition)]).await?;
@@ -129,7 +153,7 @@ async fn look_up(cluster: &Cluster, act: &Act) -> Result<Found, CliError> {
             if plan.moves.is_empty() {
                 return Ok(Found { says: vec!["Nothing has to move.".to_owned()], table: None, plan: None });
             }
-            let speed = "copies go as fast as they can; the command takes --throttle 50MB".to_owned();
+            let speed = format!("replication is throttled to {}/s per broker (top --throttle)", rate(drain_rate));
             let says = vec![carry_out::sum(&plan), speed];
             Ok(Found { says, table: Some(carry_out::table(&plan)), plan: Some(Plan::Replicas(plan)) })
         }
@@ -175,7 +199,8 @@ fn only(partition: &Option<At>) -> Option<BTreeSet<At>> {
 }
 
 /// Does it; the sentence that matters comes first.
-async fn carry_out_on(cluster: &Cluster, act: &Act, plan: Option<Plan>) -> Result<Vec<String>, CliError> {
+async fn carry_out_on(hands: &Hands, act: &Act, plan: Option<Plan>) -> Result<Vec<String>, CliError> {
+    let cluster = &hands.cluster;
     match (act, plan) {
         (Act::Elect(topic, partition), _) => {
             let wanted = elect::expand(cluster, &[place(topic, *partition)]).await?;
@@ -207,7 +232,10 @@ async fn carry_out_on(cluster: &Cluster, act: &Act, plan: Option<Plan>) -> Resul
             reset::movable(cluster, group).await?;
             let at: Vec<At> = plan.moves.iter().map(|m| (m.topic.clone(), m.partition)).collect();
             let file = way_back::write(cluster, group, &at, None).await?;
-            let back = format!("the way back: logbus groups undo-reset {} --execute", file.display());
+            let back = format!(
+                "the way back: {}",
+                SuggestedCommand::new("groups undo-reset").arg(file.display()).flag("--execute")
+            );
             match reset::execute(cluster, &plan).await {
                 Ok(()) => Ok(vec![format!("moved group {group}: {}", reset_offsets::what(&plan)), back]),
                 Err(error) => Err(CliError::from(error).with_details(vec![back])),
@@ -221,9 +249,21 @@ async fn carry_out_on(cluster: &Cluster, act: &Act, plan: Option<Plan>) -> Resul
         }
         (Act::Drain(broker), Some(Plan::Replicas(plan))) => {
             let file = undo::file("drain");
-            let back = format!("the way back: logbus partitions reassign apply {}", file.display());
-            match apply::start(cluster, &plan, Order { throttle: None, undo: &file }).await {
-                Ok(_) => Ok(vec![format!("draining broker {broker}: {}", carry_out::sum(&plan)), back]),
+            let back =
+                format!("the way back: {}", SuggestedCommand::new("partitions reassign apply").arg(file.display()));
+            match apply::start(cluster, &plan, Order { throttle: Some(hands.throttle), undo: &file }).await {
+                Ok(throttle) => {
+                    let mut lines = vec![format!("draining broker {broker}: {}", carry_out::sum(&plan)), back];
+                    let status = SuggestedCommand::new("partitions reassign status").arg(file.display());
+                    let watching = throttle.map(|throttle| hands.drains.watch(cluster, plan, throttle, file));
+                    lines.push(match watching {
+                        Some(Ok(())) => {
+                            format!("top removes the throttle at the end; if you quit before, run: {status}")
+                        }
+                        _ => format!("to remove the throttle at the end, run: {status}"),
+                    });
+                    Ok(lines)
+                }
                 Err(error) if file.exists() => {
                     let error = CliError::from(error);
                     let details = error.lines().into_iter().skip(1).chain([back]).collect();
@@ -233,7 +273,8 @@ async fn carry_out_on(cluster: &Cluster, act: &Act, plan: Option<Plan>) -> Resul
             }
         }
         (Act::CancelMoves(partition), _) => {
-            let (stopped, cleared) = apply::cancel(cluster, only(partition).as_ref(), None).await?;
+            let prior = hands.drains.prior_throttles();
+            let (stopped, cleared) = apply::cancel(cluster, only(partition).as_ref(), prior.as_ref()).await?;
             let names: Vec<String> = stopped.iter().map(name).collect();
             let said = match &names[..] {
                 [] => "Nothing is moving.".to_owned(),
@@ -243,6 +284,7 @@ async fn carry_out_on(cluster: &Cluster, act: &Act, plan: Option<Plan>) -> Resul
             Ok(std::iter::once(said).chain(carry_out::words_of(&cleared)).collect())
         }
         (Act::ClearThrottles, _) => {
+            hands.drains.stop();
             let (scope, silent) = throttle::release(cluster, &[], &[], false).await?;
             let untold = rates::untold(&silent, "keeps the rate that it may have", "--clear");
             let untold = untold.flat_map(|(_, error)| error.lines());
@@ -267,16 +309,19 @@ mod tests {
             reset(ResetTo::Latest),
             reset(ResetTo::Time("-2h".into())),
             Act::DeleteGroup("billing".into()),
+            Act::DeleteGroup("--billing".into()),
             Act::Drain(3),
             Act::CancelMoves(None),
             Act::CancelMoves(Some(("clicks".into(), 3))),
             Act::ClearThrottles,
         ];
         for act in acts {
-            let line = format!("logbus {} -b localhost:9092", command(&act));
+            let line = on_cluster(&command(&act, 50_000_000), " -b localhost:9092");
             let read = crate::app::command().try_get_matches_from(line.split(' '));
             assert!(read.is_ok(), "{line}: {}", read.unwrap_err());
         }
-        assert!(command(&Act::DeleteGroup("a b".into())).contains("'a b'"), "a shell takes it as one word");
+        let line = |name: &str| on_cluster(&command(&Act::DeleteGroup(name.into()), 1), " -b host:1");
+        assert_eq!(line("a -- b"), "logbus groups delete 'a -- b' --yes -b host:1");
+        assert_eq!(line("-a"), "logbus groups delete --yes -b host:1 -- -a");
     }
 }

@@ -1,6 +1,7 @@
 //! `logbus top`.
 
 mod acts;
+mod drain;
 
 use std::io::{ErrorKind, IsTerminal as _};
 use std::path::{Path, PathBuf};
@@ -12,9 +13,11 @@ use serde::Serialize;
 use crate::connect::Connect;
 use crate::error::{CliError, Exit};
 use crate::output::Output;
+use crate::partitions::carry_out;
 use crate::table::Table;
 use crate::{human, terminal};
 use logbus_client::{ClientError, Cluster};
+use logbus_model::SuggestedCommand;
 use logbus_ops::quorum::Quorum;
 use logbus_ops::reassign::progress::PartitionProgress;
 use logbus_ops::transactions::Described;
@@ -52,6 +55,9 @@ pub struct Args {
     /// The time to begin the replay at, as in 02:14 or -10m before its end [default: its beginning, with --once its end]
     #[arg(long, value_name = "TIME", requires = "replay", allow_hyphen_values = true)]
     at: Option<String>,
+    /// Replication throttle per broker, in bytes per second, for a drain that is started from top
+    #[arg(long, value_name = "RATE", default_value = "50MB", value_parser = carry_out::rate)]
+    throttle: u64,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
@@ -145,7 +151,8 @@ impl Args {
         // Two threads: a slow cluster must not make keys wait.
         let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(2).enable_all().build()?;
         let cluster = Cluster::new(config);
-        let hands = acts::Hands::new(cluster.clone(), self.connect.typed());
+        let hands = acts::Hands::new(cluster.clone(), self.connect.typed(), self.throttle);
+        let drains = hands.drains();
         let source = ClusterSource::new(&cluster);
         let result = match self.output {
             Form::Table => runtime.block_on(tui::run(source, hands, options)),
@@ -158,6 +165,11 @@ impl Args {
             },
         };
         runtime.shutdown_background();
+        if let Some(undo) = drains.running() {
+            let status = SuggestedCommand::new("partitions reassign status").arg(undo.display());
+            note!("The drain is still running. When it has finished, this removes its throttle:");
+            note!("  {}", acts::on_cluster(&status, &self.connect.typed()));
+        }
         match result {
             Ok(lacks) if lacks.is_empty() => Ok(Exit::Done),
             // The frame is there, and does not show all.

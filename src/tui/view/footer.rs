@@ -59,7 +59,9 @@ fn keys(model: &Model) -> &'static str {
     }
     match model.ui.screen {
         Screen::Overview => "Enter its partitions  a reset offsets, delete group  / filter  s sort",
-        Screen::Groups if model.ui.group().is_some() => "Esc back  a reset offsets, delete group  / filter  s sort",
+        Screen::Groups if model.ui.group().is_some() => {
+            "Esc back  m next messages  a reset offsets, delete group  / filter  s sort"
+        }
         Screen::Groups => "Enter its partitions  a reset offsets, delete group  / filter  s sort",
         Screen::Topics => "Enter its partitions  m messages  a elect leaders, delete topic  / filter",
         Screen::Partitions => "Enter messages  a elect leader, cancel move, delete topic  / filter  s sort",

@@ -114,13 +114,13 @@ pub(super) fn all(watched: &Model) -> Vec<(&'static str, Model)> {
                 Act::Drain(3),
                 &[
                     "2 replicas in 2 partitions move, 13.4 GiB",
-                    "copies go as fast as they can; the command takes --throttle 50MB",
+                    "replication is throttled to 50MB/s per broker (top --throttle)",
                 ],
                 sheet(
                     &["TOPIC", ">P", "FROM", "TO", ">SIZE"],
                     &[&["clicks", "0", "1,2,3", "1,2,4", "6.7 GiB"], &["clicks", "1", "2,3,1", "2,4,1", "6.7 GiB"]],
                 ),
-                "brokers drain 3 --execute --no-wait",
+                "brokers drain 3 --throttle 50MB --execute",
             ),
         ),
         (

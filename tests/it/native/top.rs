@@ -124,7 +124,7 @@ fn a_person_sees_an_incident_as_it_happens_and_acts_on_it() {
     cluster.tool("wait --until in-sync");
     cluster.tool("brokers throttle --rate 1");
     choose(&top, "5", " 3");
-    act(&top, "d", "copies go as fast as they can", &["y"], "draining broker 3");
+    act(&top, "d", "throttled to 50MB/s", &["y"], "draining broker 3");
     top.types("6");
     top.shows("orders ");
     top.types("g");
