@@ -42,11 +42,12 @@ impl VoteFile {
         self.vote
     }
 
-    /// Makes the vote durable. That a vote we had already given has won is not written by itself: losing that in a crash
-    /// loses nothing that a new election would not find out.
+    /// Makes the vote durable. A follower does not write that its candidate won, because the next election finds that out.
+    /// The leader does: Apache Kafka fails if it starts as a candidate and hears that it leads that same epoch.
     pub(super) fn save(&mut self, vote: &Vote) -> Result<(), LogError> {
         let known = self.vote.as_ref().is_some_and(|saved| saved.leader_id == vote.leader_id);
-        if !known {
+        let has_won = vote.committed && vote.leader_id.voted_for == self.node_id && self.vote != Some(*vote);
+        if !known || has_won {
             let text = self.render(vote);
             match write_atomically(&self.path, text.as_bytes()) {
                 Err(fault) if fault.is_full() => write_over(&self.path, text.as_bytes()).map_err(|_| fault)?,
@@ -126,7 +127,7 @@ mod tests {
             )
         );
         file.save(&Vote::new_committed(3, 1)).unwrap();
-        assert_eq!(VoteFile::open(dir.path(), 1, Uuid(1000)).unwrap().vote(), Some(Vote::new(3, 1)));
+        assert_eq!(VoteFile::open(dir.path(), 1, Uuid(1000)).unwrap().vote(), Some(Vote::new_committed(3, 1)));
         file.save(&Vote::new_committed(4, 2)).unwrap();
         assert_eq!(VoteFile::open(dir.path(), 1, Uuid(1000)).unwrap().vote(), Some(Vote::new_committed(4, 2)));
     }
