@@ -184,11 +184,17 @@ pub fn validate_client_metrics_config(name: &str, value: &str) -> Result<(), Con
     }
 }
 
+/// The size limit of one pattern in a client metrics subscription.
+const MAX_CLIENT_PATTERN_BYTES: usize = 8 * 1024;
+
 /// `selector=pattern`. As Java splits it: what is empty at the end does not count.
 fn is_client_pattern(text: &str) -> bool {
     let parts: Vec<&str> = text.trim_end_matches('=').split('=').collect();
     let [selector, pattern] = parts[..] else { return false };
-    CLIENT_SELECTORS.contains(&selector.trim()) && fancy_regex::Regex::new(pattern.trim()).is_ok()
+    // The pattern comes from the network, so it is only parsed: compiling it can take far more than linear time.
+    CLIENT_SELECTORS.contains(&selector.trim())
+        && pattern.len() <= MAX_CLIENT_PATTERN_BYTES
+        && fancy_regex::Expr::parse_tree(pattern.trim()).is_ok()
 }
 
 /// Settings of TLS that a running broker takes for one listener only (`SslConfigs.RECONFIGURABLE_CONFIGS`).

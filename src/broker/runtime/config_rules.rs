@@ -9,6 +9,7 @@ use logbus_config::{
     BrokerConfig, ConfigError, ConfigRefusal, Role, Scope, Type, describe, has_placeholder, is_provider_setting, table,
     validate_broker_config, validate_client_metrics_config, validate_group_configs, validate_topic_configs,
 };
+use logbus_java_regex::JavaRegex;
 use logbus_model::{BrokerId, ErrorCode};
 use logbus_state::controller::{ConfigRules, Refusal};
 use logbus_state::metadata::{ConfigKind, ConfigResource, MetadataImage};
@@ -183,6 +184,17 @@ fn check_topic(
     if asks(values) && !asks(&set_on(image, resource)) { Err(ConfigRefusal::NoRemoteStorage) } else { Ok(()) }
 }
 
+/// Validates a config of a client metrics subscription. As in Kafka, `match` takes patterns in Java's syntax. The broker stores
+/// them but never runs them.
+fn check_client_metrics(name: &str, value: &str) -> Result<(), ConfigRefusal> {
+    validate_client_metrics_config(name, value)?;
+    let is_invalid = |entry: &&str| {
+        name == "match" && entry.split('=').nth(1).is_some_and(|regex| JavaRegex::check_syntax(regex.trim()).is_err())
+    };
+    let invalid = value.split(',').map(str::trim).find(is_invalid);
+    invalid.map_or(Ok(()), |entry| Err(ConfigRefusal::MetricsPattern(entry.to_owned())))
+}
+
 impl ConfigRules for TableRules {
     fn validate(
         &self,
@@ -194,9 +206,7 @@ impl ConfigRules for TableRules {
             ConfigKind::Broker => return check_broker(&self.config, image, self.node_id, resource, values),
             ConfigKind::Topic => check_topic(&self.in_force(image), image, resource, values),
             ConfigKind::Group => validate_group_configs(&self.in_force(image), pairs(values)),
-            ConfigKind::ClientMetrics => {
-                pairs(values).try_for_each(|(name, value)| validate_client_metrics_config(name, value))
-            }
+            ConfigKind::ClientMetrics => pairs(values).try_for_each(|(name, value)| check_client_metrics(name, value)),
         };
         checked.map_err(|why| refusal(resource.kind, &why))
     }
@@ -239,6 +249,20 @@ mod tests {
     use logbus_model::Properties;
     use logbus_state::metadata::MetadataChanges;
     use logbus_wire::records::metadata::{ConfigRecord, MetadataRecord};
+
+    #[test]
+    fn client_metrics_patterns_are_size_limited_and_checked_without_being_compiled() {
+        let code = |regex: &str| {
+            let checked = check_client_metrics("match", &format!("client_software_name=a, client_id={regex}"));
+            checked.err().map(|why| refusal(ConfigKind::ClientMetrics, &why).code)
+        };
+        for regex in ["app-.*", "(?!test).*", r"((\pL{1000}){1000}){1000}"] {
+            assert_eq!(code(regex), None, "{regex}");
+        }
+        for regex in [&"a".repeat(9000), &"(".repeat(4000), "(", "[z-a]", r"\p{Foo}"] {
+            assert_eq!(code(regex), Some(ErrorCode::InvalidConfig), "{regex:.40}");
+        }
+    }
 
     #[test]
     fn the_table_settles_what_is_a_list_and_what_holds_by_default() {
