@@ -7,6 +7,7 @@ pub mod certificates;
 mod consumers;
 mod facts;
 mod judge;
+mod tombstones;
 
 use std::time::Duration;
 
@@ -138,6 +139,7 @@ pub async fn check(cluster: &Cluster, look: Look, limits: &Limits) -> Result<Vec
     if !look.sample.is_zero() {
         checks.extend(consumers::rebalancing(cluster, facts.lags.as_deref().unwrap_or_default(), &gaps, limits).await);
     }
+    checks.extend(tombstones::waiting(cluster, &facts, limits).await);
     checks.sort_rows_by_key(|check| check.level);
     Ok(checks)
 }

@@ -15,6 +15,7 @@ use logbus::wire::messages::offset_commit::{
 
 use crate::support::apache_kafka::ApacheKafka;
 use crate::support::harness::{Broker, has_live_broker, logbus, ran, signal_term, wait_for_exit, wait_until};
+use crate::support::local_cluster::LocalCluster;
 use crate::support::talk::{Talk, code};
 
 const KEYS: usize = 200;
@@ -184,4 +185,16 @@ fn a_damaged_log_is_set_aside_and_named_while_others_are_compacted() {
     assert!(wait_until(|| health().contains("replicas not compacted")), "{}", health());
     assert!(health().contains("damaged-0 of broker 1"), "{}", health());
     assert_eq!(compacted_up_to(&broker.data(), "damaged"), 0);
+}
+
+#[test]
+fn health_lists_compacted_partitions_whose_tombstones_wait_for_a_replica() {
+    let cluster = LocalCluster::start(3, &[]);
+    cluster.tool("topics create table --partitions 1 --replication-factor 3");
+    cluster.tool("configs set --topic table cleanup.policy=compact");
+    cluster.wait_until_in_sync();
+    let is_listed = || cluster.try_tool("health --sample 0s -o json").out.contains("table-0: logbus keeps tombstones");
+    assert!(!is_listed());
+    cluster.done(&format!("kill {}", cluster.controller() % 3 + 1));
+    assert!(wait_until(is_listed));
 }
