@@ -3,7 +3,7 @@ TARGET := $(or $(CARGO_TARGET_DIR),target)
 QUICK := $(abspath $(TARGET))/quick/logbus
 
 .DEFAULT_GOAL := help
-.PHONY: help run release test lint check unit soak flights parity parity-record runbooks contract sim chaos nightly golden package package-test deny setup bench bench-row bench-smoke bench-baseline
+.PHONY: help run release test test-full lint check unit soak flights parity parity-record runbooks contract sim chaos nightly golden package package-test deny setup bench bench-row bench-smoke bench-baseline
 
 help: ## this list
 	@sed -n 's/^\([a-z-]*\):.*## \(.*\)/  make \1\t\2/p' $(MAKEFILE_LIST) | expand -t 23
@@ -19,6 +19,8 @@ test: export RUST_TEST_THREADS ?= $(shell expr $$(nproc) + 2)
 test: setup lint ## everything that a change must pass; installs what the tests need
 	cargo test --profile quick
 	scripts/parity --logbus $(QUICK) --stored tests/golden/parity
+
+test-full: test parity flights sim chaos contract package-test ## make test and the slow suites, as root: about two hours
 
 # In the profile of the tests, which need the same build scripts and macros.
 lint: ## formatting, clippy, and the lints of shell and Python
@@ -89,7 +91,7 @@ golden: ## rewrite what is generated and committed; look at the difference befor
 package: release ## Debian packages in target/package: the binary with its service, and the names of Kafka's tools
 	scripts/package $(TARGET)/release/logbus $(TARGET)/package
 
-package-test: package ## the packages on a new Debian system, as root (needs debootstrap)
+package-test: package ## the packages on a new Debian system, as root (needs lintian and debootstrap)
 	scripts/test-package $(TARGET)/package
 
 deny: ## licences, advisories and sources of the dependencies (needs cargo-deny)

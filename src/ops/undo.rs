@@ -13,8 +13,13 @@ const DIR: &str = "LOGBUS_UNDO_DIR";
 /// Where they are kept: here, for one who has no home.
 fn dir() -> PathBuf {
     let set = |name| var_os(name).filter(|value| !value.is_empty()).map(PathBuf::from);
-    let state = || set("XDG_STATE_HOME").or_else(|| Some(set("HOME")?.join(".local/state")));
-    set(DIR).or_else(|| Some(state()?.join("logbus/undo"))).unwrap_or_default()
+    let state = || Some(set("XDG_STATE_HOME")?.join("logbus/undo"));
+    set(DIR).or_else(state).or_else(|| set("HOME").map(dir_in_home)).unwrap_or_default()
+}
+
+/// A service user's home may be a log directory. Kafka ignores unknown files there, but fails on an unknown directory.
+fn dir_in_home(home: PathBuf) -> PathBuf {
+    if home.join("meta.properties").exists() { home } else { home.join(".local/state/logbus/undo") }
 }
 
 /// What the names of the files for one kind of change begin with.
@@ -86,6 +91,14 @@ mod tests {
         let found = |group: &str| files_in(&[dir.path()], &beginning(&format!("reset-{group}")));
         assert_eq!(found("billing"), [12, 5].map(|at| dir.path().join(format!("logbus-undo-reset-billing-{at}.json"))));
         assert!(found("nobody").is_empty());
+    }
+
+    #[test]
+    fn no_directory_is_created_in_a_home_that_is_a_log_directory() {
+        let home = tempfile::tempdir().unwrap();
+        assert_eq!(dir_in_home(home.path().into()), home.path().join(".local/state/logbus/undo"));
+        fs::write(home.path().join("meta.properties"), "").unwrap();
+        assert_eq!(dir_in_home(home.path().into()), home.path());
     }
 
     #[test]

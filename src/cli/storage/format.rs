@@ -10,7 +10,7 @@ use logbus_config::{BrokerConfig, Role};
 use logbus_log::LogError;
 use logbus_log::files::MetaProperties;
 use logbus_log::storage::{FormatError, FormatRequest, VoterEndpoint, format_storage};
-use logbus_model::{Properties, TimestampMs, Uuid};
+use logbus_model::{Properties, TimestampMs, Uuid, address};
 
 /// Prepare data directories for a node; `logbus broker` without --config does it by itself
 #[derive(Debug, clap::Args)]
@@ -25,7 +25,7 @@ pub struct Args {
     #[arg(long, value_name = "ID", conflicts_with = "config")]
     node_id: Option<i32>,
     /// The cluster's id, as `logbus storage random-uuid` prints them; a fresh one without it
-    #[arg(short = 't', long, value_name = "ID")]
+    #[arg(short = 't', long, value_name = "ID", env = "LOGBUS_CLUSTER_ID")]
     cluster_id: Option<String>,
     /// Leave directories alone that are formatted for this node and cluster
     #[arg(short = 'g', long)]
@@ -33,6 +33,9 @@ pub struct Args {
     /// Join a quorum that exists instead of being a quorum of one
     #[arg(short = 'N', long)]
     no_initial_controllers: bool,
+    /// Fail instead of starting a separate cluster if the configuration names other controllers; for service managers
+    #[arg(long)]
+    unattended: bool,
 }
 
 impl Args {
@@ -42,10 +45,12 @@ impl Args {
             id.parse::<Uuid>().map_err(|e| CliError::usage(e.to_string()))?;
         }
         let (log_dirs, metadata_dir) = (config.log_dirs(), config.metadata_log_dir());
-        let cluster_id = match &self.cluster_id {
-            Some(id) => id.clone(),
-            // A directory that is formatted says which cluster the others belong to.
-            None => found_cluster(&log_dirs)?.unwrap_or_else(|| Uuid::random().to_string()),
+        let metadata_cluster = found_cluster(std::slice::from_ref(&metadata_dir))?;
+        let is_new_node = metadata_cluster.is_none();
+        // A directory that is formatted says which cluster the others belong to.
+        let known_cluster = match self.cluster_id.clone().or(metadata_cluster) {
+            None => found_cluster(&log_dirs)?,
+            known => known,
         };
         let bootstrap = bootstrap_values();
         let alone = controller_endpoints(&config);
@@ -53,6 +58,23 @@ impl Args {
         let is_sole_voter = !self.no_initial_controllers
             && config.controller_quorum_voters().is_empty()
             && config.has_role(Role::Controller);
+        if names_other_controllers(&config) {
+            if known_cluster.is_none() {
+                self.refuse_or_warn(
+                    "the configuration names other controllers, but no cluster id was given; they reject a node with a different id",
+                    "give every node the same id, with --cluster-id or LOGBUS_CLUSTER_ID (the systemd service reads it from \
+                     /etc/default/logbus); `logbus storage random-uuid` generates one",
+                )?;
+            }
+            if is_sole_voter && is_new_node {
+                self.refuse_or_warn(
+                    "controller.quorum.bootstrap.servers names other controllers, but this node would be the only voter of its own quorum",
+                    "format one controller with `logbus kafka-storage format --standalone`, and the others with \
+                     --no-initial-controllers",
+                )?;
+            }
+        }
+        let cluster_id = known_cluster.unwrap_or_else(|| Uuid::random().to_string());
         let request = FormatRequest {
             cluster_id: &cluster_id,
             node_id: config.node_id(),
@@ -81,6 +103,15 @@ impl Args {
             ))?;
         }
         Ok(Exit::Done)
+    }
+
+    /// A person may be formatting the first node of a new cluster on purpose; a service manager cannot know that.
+    fn refuse_or_warn(&self, problem: &str, hint: &str) -> Result<(), CliError> {
+        if self.unattended {
+            return Err(CliError::failed(problem).with_hint(hint));
+        }
+        note!("warning: {problem}\nhint: {hint}");
+        Ok(())
     }
 
     fn load(&self) -> Result<BrokerConfig, CliError> {
@@ -117,6 +148,21 @@ fn found_cluster(dirs: &[PathBuf]) -> Result<Option<String>, CliError> {
         }
     }
     Ok(None)
+}
+
+/// Returns whether the node is configured to be part of a quorum with a controller other than itself.
+fn names_other_controllers(config: &BrokerConfig) -> bool {
+    let own_voter = format!("{}@", config.node_id());
+    let own_listeners = config.listeners().iter().filter(|listener| config.is_controller_listener(&listener.name));
+    let own_addresses: Vec<String> = own_listeners
+        .chain(config.advertised_controller_listeners())
+        .flat_map(|listener| {
+            [listener.host.as_str(), "localhost", "127.0.0.1"].map(|host| address(host, listener.port))
+        })
+        .collect();
+    !config.has_role(Role::Controller)
+        || config.controller_quorum_voters().iter().any(|voter| !voter.starts_with(&own_voter))
+        || config.controller_quorum_bootstrap_servers().iter().any(|server| !own_addresses.contains(server))
 }
 
 /// Where other voters will reach this node's controller, if it has a listener for that.

@@ -4,6 +4,7 @@ mod completion;
 mod docs;
 mod examples;
 mod house;
+mod packaging;
 mod runbook;
 mod runbooks;
 mod shift;
