@@ -10,8 +10,8 @@ use std::time::Duration;
 use parking_lot::Mutex;
 
 use super::metadata::{Broker, Metadata, Topic, Topics};
-use super::routing::{Routed, is_leadership};
-use super::silence::{ALONE, Silent, who_leads};
+use super::routing::{Routed, found_no_controller, is_leadership};
+use super::silence::{ALONE, Silent, is_metadata_change, who_leads};
 use super::{Backoff, ClientConfig, ClientError, Connection, Guard, Result, Work};
 use logbus_model::ErrorCode;
 use logbus_wire::messages::describe_quorum::DescribeQuorumResponse;
@@ -133,7 +133,10 @@ impl Cluster {
         again: &R,
         cap: i16,
     ) -> Result<R::Response> {
-        let mut backoff = self.backoff();
+        let config = &self.inner.config;
+        let awaits_election = config.patience.is_some() && is_metadata_change(R::KEY);
+        let mut backoff =
+            if awaits_election { Backoff::within(config, config.election_timeout()) } else { self.backoff() };
         let mut reconnects = 0;
         loop {
             let reached = self.connection(target).await;
@@ -146,7 +149,7 @@ impl Cluster {
             };
             match answer {
                 Ok(response) => {
-                    if R::retriable(&response).is_none() {
+                    if R::retriable(&response).is_none() && !(awaits_election && found_no_controller::<R>(&response)) {
                         return Ok(response);
                     }
                     self.forget(target);

@@ -9,6 +9,9 @@ use super::silence::{LONGEST_PATIENCE, PATIENCE};
 use super::{ClientError, Guard, Properties, Result, Security, Work};
 use logbus_config::is_provider_setting;
 
+/// How long a change waits for an active controller by default. An election takes about three seconds.
+const DEFAULT_ELECTION_TIMEOUT: Duration = Duration::from_secs(10);
+
 /// Settings that lie under those of every client of this process: a profile's, for tools that know of none.
 static BASE: OnceLock<Properties> = OnceLock::new();
 
@@ -150,6 +153,12 @@ impl ClientConfig {
     pub fn wait_for(&mut self, timeout: Duration) {
         self.set_timeout(timeout);
         self.patience = Some((timeout / 4).clamp(PATIENCE, LONGEST_PATIENCE).min(timeout));
+    }
+
+    /// Returns how long a change waits for an active controller: the whole timeout if [`ClientConfig::wait_for`] set it.
+    pub(super) fn election_timeout(&self) -> Duration {
+        let was_raised = self.patience.is_some_and(|patience| patience > PATIENCE);
+        if was_raised { self.api_timeout } else { self.api_timeout.min(DEFAULT_ELECTION_TIMEOUT) }
     }
 
     /// Bounds every wait by one budget for the whole operation.

@@ -1,6 +1,7 @@
 //! Which errors inside an answer mean "ask another broker, or ask again".
 
 use logbus_model::ErrorCode;
+use logbus_wire::api::ApiKey;
 use logbus_wire::messages as m;
 use logbus_wire::schema::Request;
 
@@ -27,6 +28,14 @@ pub(super) const fn is_transient(code: ErrorCode) -> bool {
             | ErrorCode::BrokerNotAvailable
             | ErrorCode::NetworkException
     )
+}
+
+/// Returns whether a broker gave up forwarding a request to the controller, which it reports as REQUEST_TIMED_OUT.
+pub(super) fn found_no_controller<R: Routed>(response: &R::Response) -> bool {
+    // For voter changes that code is the controller's own response: the voter is unreachable or has not caught up.
+    !matches!(R::KEY, ApiKey::AddRaftVoter | ApiKey::RemoveRaftVoter)
+        && R::codes(response).next().is_some()
+        && R::codes(response).all(|code| code == ErrorCode::RequestTimedOut.code())
 }
 
 /// Whether the partition's leader is elsewhere, or not known yet.

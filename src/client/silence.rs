@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 use bytes::Bytes;
 use parking_lot::Mutex;
 
-use super::{ClientConfig, ClientError, Connection, Result, Security, Work};
+use super::{ClientConfig, ClientError, Connection, Guard, Result, Security, Work};
 use logbus_model::ErrorCode;
 use logbus_wire::api::ApiKey;
 use logbus_wire::messages::describe_quorum::{
@@ -51,6 +51,13 @@ const DECIDED_ELSEWHERE: &[ApiKey] = &[
     ApiKey::RenewDelegationToken,
     ApiKey::ExpireDelegationToken,
 ];
+
+/// Returns whether a request changes metadata, so that it is worth waiting for a controller to be elected.
+///
+/// Requests that only read report a missing controller at once, because that is what an operator wants to know.
+pub(super) fn is_metadata_change(key: ApiKey) -> bool {
+    DECIDED_ELSEWHERE.contains(&key) && !Guard::is_reading(key)
+}
 
 /// The question about the quorum, which only an active controller answers with a leader.
 pub fn who_leads() -> DescribeQuorumRequest {
@@ -109,12 +116,16 @@ impl Connection {
         Box::pin(async move {
             let Some((config, patience)) = self.watch() else { return answer.await };
             let (begun, mut pause) = (Instant::now(), patience / QUIET);
+            let mut election = patience * (ALONE - 1);
+            if is_metadata_change(key) {
+                // The broker forwards the request once there is a controller. The last check must end before the timeout.
+                election = election.max(config.election_timeout().min(config.request_timeout).saturating_sub(election));
+            }
             loop {
                 if let Ok(answer) = tokio::time::timeout(pause, &mut answer).await {
                     return answer;
                 }
-                // An election of controllers is over by then.
-                let needs_controller = DECIDED_ELSEWHERE.contains(&key) && begun.elapsed() >= patience * (ALONE - 1);
+                let needs_controller = DECIDED_ELSEWHERE.contains(&key) && begun.elapsed() >= election;
                 let found = tokio::select! {
                     biased;
                     answer = &mut answer => return answer,
@@ -242,5 +253,29 @@ mod tests {
         drop(listener);
         let error = cluster.connection(Target::Any).await.unwrap_err();
         assert!(error.to_string().starts_with("no answer to "), "{error}");
+    }
+
+    #[tokio::test]
+    async fn a_change_waits_out_a_controller_election_and_a_read_does_not() {
+        use logbus_wire::messages::create_topics::{CreatableTopicResult, CreateTopicsRequest, CreateTopicsResponse};
+        use logbus_wire::messages::describe_quorum::DescribeQuorumResponse;
+        let timed_out = ErrorCode::RequestTimedOut.code();
+        let (mut creates, mut describes) = ([timed_out, timed_out, 0].into_iter(), [timed_out, 0].into_iter());
+        let broker = scripted::cluster(move |asked| match asked.key {
+            ApiKey::CreateTopics => {
+                let topics = vec![CreatableTopicResult { error_code: creates.next()?, ..Default::default() }];
+                asked.answer(&CreateTopicsResponse { topics, ..Default::default() })
+            }
+            ApiKey::DescribeQuorum => {
+                asked.answer(&DescribeQuorumResponse { error_code: describes.next()?, ..Default::default() })
+            }
+            _ => None,
+        });
+        let mut config = broker.await.config().clone();
+        config.wait_for(Duration::from_secs(600));
+        let cluster = Cluster::new(config);
+        assert_eq!(cluster.request(Target::Controller, &who_leads()).await.unwrap().error_code, timed_out);
+        let created = cluster.request(Target::Controller, &CreateTopicsRequest::default()).await.unwrap();
+        assert_eq!(created.topics[0].error_code, 0);
     }
 }
