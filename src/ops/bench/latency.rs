@@ -10,6 +10,7 @@ use super::consume::{Fetcher, Position};
 use super::meter::{Meter, Spent};
 use super::produce::{batch, check, frame, prompt_sleeps, sleep_until};
 use super::socket::{Socket, client_of};
+use super::targets::ready_topic;
 use super::{Latencies, Percentiles, Progress, thread_lost};
 use logbus_client::{ClientError, Cluster, OffsetAt, Result, Target};
 use logbus_model::ErrorCode;
@@ -63,7 +64,7 @@ const LAST_CALL: Duration = Duration::from_secs(10);
 /// # Errors
 /// [`ClientError`] with the first refusal, or when others wrote to the partition meanwhile.
 pub async fn latency(cluster: &Cluster, bench: &LatencyBench, progress: &Progress) -> Result<LatencyReport> {
-    let topic = cluster.topic(&bench.topic, true).await?;
+    let topic = ready_topic(cluster, &bench.topic).await?;
     let Some(first) = topic.partitions.first() else {
         return Err(ClientError::refused(&bench.topic, ErrorCode::UnknownTopicOrPartition, None));
     };

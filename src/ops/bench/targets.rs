@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use logbus_client::{Cluster, Result, Target};
+use logbus_client::{Backoff, ClientError, Cluster, Isolation, OffsetAt, Result, Target, Topic};
 
 /// What one connection loads.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -13,9 +13,35 @@ pub(super) struct Share {
     pub(super) partitions: Vec<i32>,
 }
 
+/// Returns a topic once every partition's leader serves it.
+///
+/// The leaders of a new topic respond with NOT_LEADER_OR_FOLLOWER until they have applied its metadata, and the load
+/// generators do not retry, because retries would distort what they measure.
+pub(super) async fn ready_topic(cluster: &Cluster, name: &str) -> Result<Topic> {
+    let mut backoff = Backoff::new(cluster.config());
+    loop {
+        let topic = cluster.topic(name, true).await?;
+        let ends = topic.partitions.iter().map(|p| ((name.to_owned(), p.index), OffsetAt::Latest));
+        let ends = match cluster.list_offsets(ends, Isolation::ReadUncommitted).await {
+            // The null broker stores nothing, so it has no offsets and is always ready.
+            Err(ClientError::Unsupported { .. }) => return Ok(topic),
+            ends => ends?,
+        };
+        let unready = ends.into_iter().find_map(|((_, partition), end)| {
+            Some((partition, end.err().filter(|&code| Cluster::is_leadership_error(code))?))
+        });
+        match unready {
+            // Listing the offsets may have found other leaders.
+            None => return cluster.topic(name, false).await,
+            Some(_) if backoff.pause().await => {}
+            Some((partition, code)) => return Err(ClientError::refused(format!("{name}-{partition}"), code, None)),
+        }
+    }
+}
+
 /// Shares a topic's partitions among `connections` connections.
 pub(super) async fn shares(cluster: &Cluster, topic: &str, connections: usize) -> Result<Vec<Share>> {
-    let found = cluster.topic(topic, true).await?;
+    let found = ready_topic(cluster, topic).await?;
     let mut by_leader: BTreeMap<i32, Vec<i32>> = BTreeMap::new();
     for partition in &found.partitions {
         by_leader.entry(partition.leader).or_default().push(partition.index);
@@ -63,5 +89,31 @@ mod tests {
         assert_eq!(dealt(&[("a", &[0, 1, 2])], 2), [one("a", &[0, 2]), one("a", &[1])]);
         assert_eq!(dealt(&[("a", &[0, 1])], 3), [one("a", &[0]), one("a", &[1]), one("a", &[0])]);
         assert_eq!(dealt(&[("a", &[0]), ("b", &[1])], 1), [one("a", &[0]), one("b", &[1])]);
+    }
+
+    #[tokio::test]
+    async fn the_load_starts_only_when_the_leader_serves_a_new_topic() {
+        use logbus_client::scripted;
+        use logbus_model::ErrorCode;
+        use logbus_wire::api::ApiKey;
+        use logbus_wire::messages::list_offsets as m;
+        use std::sync::Arc;
+        use std::sync::atomic::{AtomicUsize, Ordering};
+
+        let requests = Arc::new(AtomicUsize::new(0));
+        let counter = Arc::clone(&requests);
+        let cluster = scripted::cluster(move |asked| match asked.key {
+            ApiKey::Metadata => asked.metadata(&[scripted::topic("t", &[scripted::NODE])]),
+            ApiKey::ListOffsets => {
+                let is_ready = counter.fetch_add(1, Ordering::Relaxed) >= 5;
+                let error_code = if is_ready { 0 } else { ErrorCode::NotLeaderOrFollower.code() };
+                let partitions = vec![m::ListOffsetsPartitionResponse { error_code, ..Default::default() }];
+                let topics = vec![m::ListOffsetsTopicResponse { name: "t".into(), partitions, ..Default::default() }];
+                asked.answer(&m::ListOffsetsResponse { topics, ..Default::default() })
+            }
+            _ => None,
+        });
+        assert_eq!(shares(&cluster.await, "t", 1).await.unwrap().len(), 1);
+        assert_eq!(requests.load(Ordering::Relaxed), 6);
     }
 }
