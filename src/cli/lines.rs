@@ -17,17 +17,42 @@ const AHEAD: usize = 4;
 /// Bytes of a line that a terminal passes on; it drops the rest (`N_TTY_BUF_SIZE`, of which the end of the line has one).
 const TERMINAL_LINE: usize = 4095;
 
+/// Maximum line length of text input. Records may exceed `max.request.size` by this much and still get an error with
+/// their exact size.
+const MAX_LINE: usize = 16 << 20;
+
+/// The error for a line that exceeds the limit. The line is not buffered.
+#[derive(Debug, thiserror::Error)]
+#[error("the line is longer than {max_bytes} bytes")]
+pub struct LineTooLong {
+    max_bytes: usize,
+}
+
+impl LineTooLong {
+    /// Returns whether `error` reports such a line.
+    pub fn is(error: &io::Error) -> bool {
+        error.get_ref().is_some_and(|inner| inner.is::<LineTooLong>())
+    }
+
+    fn error(max_bytes: usize) -> io::Error {
+        io::Error::new(io::ErrorKind::InvalidData, LineTooLong { max_bytes })
+    }
+}
+
 /// A piece of the input that ends at the end of a line, but for the last.
 pub type Chunk = io::Result<Vec<u8>>;
 
-/// Starts reading; the channel ends with the input.
-pub fn read(path: Option<&Path>) -> Result<mpsc::Receiver<Chunk>, CliError> {
+/// Starts reading records; the channel ends with the input.
+///
+/// A line that is far longer than `max_request_size` yields [`LineTooLong`], and reading goes on with the next line.
+pub fn read(path: Option<&Path>, max_request_size: usize) -> Result<mpsc::Receiver<Chunk>, CliError> {
     let source: Box<dyn Read + Send> = match path {
         Some(path) => Box::new(std::fs::File::open(path).map_err(|e| CliError::file("open", path, &e))?),
         None => Box::new(io::stdin()),
     };
+    let max_line = max_request_size.saturating_add(MAX_LINE);
     let (sender, receiver) = mpsc::channel(AHEAD);
-    std::thread::spawn(move || pump(Decoded::new(source), |chunk| sender.blocking_send(chunk).is_ok()));
+    std::thread::spawn(move || pump(Decoded::new(source), max_line, |chunk| sender.blocking_send(chunk).is_ok()));
     Ok(receiver)
 }
 
@@ -36,9 +61,25 @@ pub fn stdin() -> impl BufRead {
     text(io::stdin())
 }
 
-/// Any other source as text.
+/// Any other source as text. Reading fails on a line of more than [`MAX_LINE`] bytes.
 pub fn text(source: impl Read) -> impl BufRead {
-    BufReader::new(Decoded::new(source))
+    BufReader::new(LineLimit { source: Decoded::new(source), line_len: 0 })
+}
+
+struct LineLimit<R> {
+    source: R,
+    line_len: usize,
+}
+
+impl<R: Read> Read for LineLimit<R> {
+    fn read(&mut self, buf: &mut [u8]) -> io::Result<usize> {
+        if self.line_len > MAX_LINE {
+            return Err(LineTooLong::error(MAX_LINE));
+        }
+        let n = self.source.read(buf)?;
+        self.line_len = memchr::memrchr(b'\n', &buf[..n]).map_or(self.line_len + n, |end| n - end - 1);
+        Ok(n)
+    }
 }
 
 /// Whether a line that was typed or pasted lacks its end, which the terminal keeps to itself.
@@ -49,11 +90,18 @@ pub fn is_cut(line: &[u8], from: Option<&Path>) -> bool {
 /// What to say of such a line.
 pub const CUT: &str = "a terminal passes on 4,095 bytes of a line and drops the rest";
 
-fn pump(mut source: impl Read, mut give: impl FnMut(Chunk) -> bool) {
+fn pump(mut source: impl Read, max_line: usize, mut give: impl FnMut(Chunk) -> bool) {
     let mut rest: Vec<u8> = Vec::new();
     // A `\r` was given that may have been the first half of an end.
     let mut halved = false;
+    let mut skipping = false;
     loop {
+        if rest.len() > max_line {
+            (rest, skipping) = (Vec::new(), true);
+            if !give(Err(LineTooLong::error(max_line))) {
+                return;
+            }
+        }
         let filled = rest.len();
         rest.resize(filled + CHUNK, 0);
         match source.read(&mut rest[filled..]) {
@@ -66,6 +114,14 @@ fn pump(mut source: impl Read, mut give: impl FnMut(Chunk) -> bool) {
             }
             Ok(n) => {
                 rest.truncate(filled + n);
+                if skipping {
+                    let end = memchr::memchr2(b'\n', b'\r', &rest);
+                    (skipping, halved) = (end.is_none(), end.is_some_and(|end| rest[end] == b'\r'));
+                    rest.drain(..end.map_or(n, |end| end + 1));
+                    if rest.is_empty() {
+                        continue;
+                    }
+                }
                 if std::mem::take(&mut halved) && rest.first() == Some(&b'\n') {
                     rest.remove(0);
                 }
@@ -228,7 +284,7 @@ mod tests {
     fn read(input: &[u8]) -> Vec<Vec<u8>> {
         let cut = |step: usize| {
             let mut seen: Vec<Vec<u8>> = Vec::new();
-            pump(Decoded::new(Dribble(input, step)), |chunk| {
+            pump(Decoded::new(Dribble(input, step)), MAX_LINE, |chunk| {
                 seen.extend(lines(&chunk.unwrap()).map(<[u8]>::to_vec));
                 true
             });
@@ -265,9 +321,36 @@ mod tests {
     }
 
     #[test]
+    fn an_overlong_line_is_reported_once_and_the_next_line_is_read() {
+        for (step, end) in [1, 2, 3, 5].into_iter().flat_map(|step| ["\n", "\r", "\r\n"].map(|end| (step, end))) {
+            let input = ["one", &"x".repeat(40), "two"].join(end);
+            let mut seen = Vec::new();
+            pump(Dribble(input.as_bytes(), step), 10, |chunk| {
+                match chunk {
+                    Ok(chunk) => seen.extend(lines(&chunk).map(|line| String::from_utf8_lossy(line).into_owned())),
+                    Err(error) => seen.push(error.to_string()),
+                }
+                true
+            });
+            assert_eq!(seen, ["one", "the line is longer than 10 bytes", "two"], "{step} {end:?}");
+        }
+    }
+
+    #[test]
+    fn an_endless_line_is_refused() {
+        let mut refused = false;
+        pump(io::repeat(b'x'), 1 << 20, |chunk| {
+            refused = chunk.is_err_and(|error| LineTooLong::is(&error));
+            false
+        });
+        assert!(refused);
+        assert!(LineTooLong::is(&text(io::repeat(b'x')).read_line(&mut String::new()).unwrap_err()));
+    }
+
+    #[test]
     fn half_a_letter_at_the_end_is_an_error() {
         let mut seen = Vec::new();
-        pump(Decoded::new(&b"\xff\xfea\0\n\0b"[..]), |chunk| {
+        pump(Decoded::new(&b"\xff\xfea\0\n\0b"[..]), MAX_LINE, |chunk| {
             seen.push(chunk.is_ok());
             true
         });

@@ -5,6 +5,7 @@ use std::time::{Duration, Instant};
 
 use super::connect::{Connect, block_on};
 use super::error::{CliError, Exit};
+use super::lines::LineTooLong;
 use super::{human, lines, note};
 use logbus_client::{Cluster, Producer, ProducerConfig, ProducerRecord};
 
@@ -80,9 +81,10 @@ impl Args {
         }
         note::remarks("-X", &self.properties.iter().cloned().collect());
         let config = ProducerConfig::from_properties(&properties)?;
+        let max_request_size = config.max_request_size;
         let producer = Producer::new(Cluster::new(client), config);
         let started = Instant::now();
-        let sent = block_on(self.send_all(producer))??;
+        let sent = block_on(self.send_all(producer, max_request_size))??;
         if !self.quiet {
             note!(
                 "sent {} records, {}, in {}",
@@ -94,11 +96,11 @@ impl Args {
         Ok(if sent.cut > 0 { Exit::Partly } else { Exit::Done })
     }
 
-    async fn send_all(&self, mut producer: Producer) -> Result<Sent, CliError> {
+    async fn send_all(&self, mut producer: Producer, max_request_size: usize) -> Result<Sent, CliError> {
         // A topic that is not there is said before anybody types a line.
         producer.prepare(&self.topic).await?;
         let mut sent = Sent::default();
-        let read = self.send_lines(&mut producer, &mut sent).await;
+        let read = self.send_lines(&mut producer, max_request_size, &mut sent).await;
         // What was read before a line that cannot be sent is sent all the same.
         let flushed = producer.flush().await;
         if let Some(failure) = flushed.err().or_else(|| producer.failure().cloned()) {
@@ -121,9 +123,14 @@ impl Args {
         }
     }
 
-    async fn send_lines(&self, producer: &mut Producer, sent: &mut Sent) -> Result<(), CliError> {
+    async fn send_lines(
+        &self,
+        producer: &mut Producer,
+        max_request_size: usize,
+        sent: &mut Sent,
+    ) -> Result<(), CliError> {
         let file = self.file.as_deref();
-        let mut input = lines::read(file)?;
+        let mut input = lines::read(file, max_request_size)?;
         let headers: Vec<(&[u8], Option<&[u8]>)> =
             self.headers.iter().map(|(k, v)| (k.as_bytes(), Some(v.as_bytes()))).collect();
         let mut all_text = true;
@@ -137,6 +144,13 @@ impl Args {
                 _ = tokio::signal::ctrl_c() => None,
             };
             let Some(chunk) = chunk else { return Ok(()) };
+            if chunk.as_ref().is_err_and(LineTooLong::is) {
+                sent.lines += 1;
+                let message = format!("line {} is longer than max.request.size={max_request_size}", sent.lines);
+                return Err(CliError::failed(message).with_hint(
+                    "each line becomes one record: check the input's line endings, or raise the limit with -X max.request.size=BYTES",
+                ));
+            }
             let chunk = chunk?;
             let is_text = !all_text || std::str::from_utf8(&chunk).is_ok();
             for line in lines::lines(&chunk) {

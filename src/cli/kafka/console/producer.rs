@@ -182,8 +182,9 @@ pub fn run(args: &[String], streams: &mut Streams<'_>) -> Result<(), Stop> {
     let producer = ProducerConfig::from_properties(&properties).map_err(config_error)?;
     let topic = options.value("topic").map_err(told)?.unwrap_or_default();
     streams.out.flush()?;
+    let max_request_size = producer.max_request_size;
     let producer = Producer::new(Cluster::new(client), producer);
-    block_on(send(producer, topic, &reader, options.has("sync"), streams))
+    block_on(send(producer, max_request_size, topic, &reader, options.has("sync"), streams))
 }
 
 fn config_error(error: ClientError) -> Stop {
@@ -227,13 +228,15 @@ fn properties(options: &Options, file: &str, pairs: &str) -> Result<Properties, 
 
 async fn send(
     mut producer: Producer,
+    max_request_size: usize,
     topic: &str,
     reader: &LineReader,
     sync: bool,
     streams: &mut Streams<'_>,
 ) -> Result<(), Stop> {
     let prompt = std::io::stdin().is_terminal() && std::io::stdout().is_terminal();
-    let mut input = lines::read(None).map_err(|_| Stop::Failure("standard input cannot be read".to_owned()))?;
+    let mut input =
+        lines::read(None, max_request_size).map_err(|_| Stop::Failure("standard input cannot be read".to_owned()))?;
     let mut number = 0;
     let mut stopped = Ok(());
     let mut good: u64 = 0;
@@ -249,6 +252,18 @@ async fn send(
             }
         };
         let Some(chunk) = chunk else { break };
+        if chunk.as_ref().is_err_and(lines::LineTooLong::is) {
+            number += 1;
+            let text = format!(
+                "Line {number} is larger than {max_request_size}, which is the value of the max.request.size configuration."
+            );
+            let failure = Failure::of("org.apache.kafka.common.errors.RecordTooLargeException", text);
+            if sync {
+                return Err(Stop::Failure(format!("java.util.concurrent.ExecutionException: {failure}")));
+            }
+            log4j("ERROR", format!("Error when sending message to topic {topic} with error:\n{failure}"), streams.err)?;
+            continue;
+        }
         for line in lines::lines(&chunk?) {
             number += 1;
             if lines::is_cut(line, None) {
