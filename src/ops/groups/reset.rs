@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde::Serialize;
 
+use super::OffsetRows;
 use super::{DescribedGroup, describe_one};
 use crate::{OpsError, Result, csv};
 use logbus_client::{At, Backoff, ClientError, Cluster, FoundOffset, Isolation, OffsetAt, Topics};
@@ -314,9 +315,21 @@ fn blocked(group: &DescribedGroup) -> OpsError {
 /// and as spreadsheets save them again; the names of the columns may stand above.
 ///
 /// # Errors
-/// [`OpsError::Invalid`] naming the line that is neither.
+/// [`OpsError::Invalid`] naming the line that is neither, or the lines that give one partition different offsets.
 pub fn parse_csv(text: &str, group: &str) -> Result<BTreeMap<At, i64>> {
-    let mut offsets = BTreeMap::new();
+    let rows = parse_csv_rows(text, group)?;
+    match rows.conflicts.first() {
+        Some(conflict) => Err(OpsError::Invalid(format!("{conflict}; remove one of the two lines"))),
+        None => Ok(rows.offsets),
+    }
+}
+
+/// Reads the same files as [`parse_csv`], but lets the last row of a partition win, as Kafka's tools do.
+///
+/// # Errors
+/// [`OpsError::Invalid`] naming a malformed line.
+pub fn parse_csv_rows(text: &str, group: &str) -> Result<OffsetRows> {
+    let mut rows = OffsetRows::default();
     for (at, row) in csv::read(text)?.into_iter().enumerate() {
         let mut fields: Vec<&str> = row.fields.iter().map(String::as_str).collect();
         while fields.len() > 3 && fields.last().is_some_and(|field| field.trim().is_empty()) {
@@ -345,12 +358,12 @@ pub fn parse_csv(text: &str, group: &str) -> Result<BTreeMap<At, i64>> {
         }
         let at = partition.parse().map_err(|_| shape())?;
         let offset = offset.parse().map_err(|_| bad(&format!("`{offset}` is no offset: write it in digits alone")))?;
-        offsets.insert((topic.to_owned(), at), offset);
+        rows.insert(row.line, (topic.to_owned(), at), offset);
     }
-    if offsets.is_empty() {
+    if rows.offsets.is_empty() {
         return Err(OpsError::Invalid(format!("the file has no offsets for group {group}")));
     }
-    Ok(offsets)
+    Ok(rows)
 }
 
 /// A plan as lines that [`parse_csv`] reads.

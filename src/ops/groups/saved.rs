@@ -71,11 +71,18 @@ impl SavedOffsets {
     pub fn parse(text: &str) -> Result<SavedOffsets> {
         let saved: SavedOffsets = serde_json::from_str(text)
             .map_err(|e| OpsError::Invalid(format!("it holds no offsets of a group: {e}")))?;
-        if saved.kind == KIND {
-            Ok(saved)
-        } else {
-            Err(OpsError::Invalid(format!("it holds `{}`, not offsets of a group", saved.kind)))
+        if saved.kind != KIND {
+            return Err(OpsError::Invalid(format!("it holds `{}`, not offsets of a group", saved.kind)));
         }
+        let mut seen = BTreeMap::new();
+        for SavedOffset { topic, partition, offset, .. } in &saved.offsets {
+            if seen.insert((topic, partition), offset).is_some_and(|earlier| earlier != offset) {
+                return Err(OpsError::Invalid(format!(
+                    "it has two different offsets for {topic}-{partition}; remove one"
+                )));
+            }
+        }
+        Ok(saved)
     }
 
     /// The same offsets, for another group; partitions without commit are left out.
@@ -218,6 +225,13 @@ mod tests {
         assert_eq!(SavedOffsets::parse(&saved().to_json()).unwrap(), saved());
         assert!(SavedOffsets::parse(&saved().to_json().replace(KIND, "plan")).is_err());
         assert!(SavedOffsets::parse("{\"version\":1,\"partitions\":[]}").is_err());
+    }
+
+    #[test]
+    fn two_different_offsets_for_one_partition_are_refused() {
+        let error =
+            SavedOffsets::parse(&saved().to_json().replace("\"partition\": 1", "\"partition\": 0")).unwrap_err();
+        assert!(error.to_string().contains("two different offsets for t-0"), "{error}");
     }
 
     #[test]

@@ -1,6 +1,7 @@
 //! Resets of offsets, as the tools for groups of every kind do them (`GroupOffsetsResetter`): where to, what is said of
 //! it, and how it is exported.
 
+use std::collections::BTreeMap;
 use std::io::{self, Write};
 
 use crate::kafka::action_error::{ActionError, RUNTIME, misused};
@@ -12,6 +13,7 @@ use crate::kafka::java::datetime::parse_datetime;
 use crate::kafka::java::{parse_duration, partition_map_order};
 use logbus_client::{At, Cluster, read_text};
 use logbus_model::TimestampMs;
+use logbus_ops::groups::OffsetRows;
 use logbus_ops::groups::reset::{self, Move, Note, ResetPlan, ResetTo, Scope};
 use logbus_ops::{OpsError, csv};
 
@@ -69,10 +71,9 @@ pub(in crate::kafka) fn target(options: &Options, group: &str) -> Result<Option<
     if let Some(file) = options.value("from-file")? {
         let text = read_text(file)
             .map_err(|error| failed(RUNTIME, format!("java.io.IOException: {}", unread(file, &error))))?;
-        let offsets = reset::parse_csv(&text, group);
-        return Ok(Some(ResetTo::Each(
-            offsets.map_err(|error| NoTarget::Unreadable(unreadable(&text, &error), error))?,
-        )));
+        let rows = reset::parse_csv_rows(&text, group);
+        let rows = rows.map_err(|error| NoTarget::Unreadable(unreadable(&text, &error), error))?;
+        return Ok(Some(ResetTo::Each(last_offsets(file, rows))));
     }
     Ok(match () {
         () if options.has("to-earliest") => Some(ResetTo::Earliest),
@@ -80,6 +81,14 @@ pub(in crate::kafka) fn target(options: &Options, group: &str) -> Result<Option<
         () if options.has("to-current") => Some(ResetTo::Current),
         () => None,
     })
+}
+
+/// Takes each partition's last row, as Kafka's tools do, but warns where that overrides another offset.
+pub(in crate::kafka) fn last_offsets(file: &str, rows: OffsetRows) -> BTreeMap<At, i64> {
+    for conflict in &rows.conflicts {
+        note!("warning: {file}: {conflict}; using the last one");
+    }
+    rows.offsets
 }
 
 /// What Jackson says to the first field that is no number.

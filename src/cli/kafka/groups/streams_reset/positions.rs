@@ -8,12 +8,14 @@ use super::{NULL, Reset, failed, plain};
 use crate::kafka::action_error::ActionError;
 use crate::kafka::answer;
 use crate::kafka::grammar::usage::Streams;
+use crate::kafka::groups::resets::last_offsets;
 use crate::kafka::java::datetime::parse_datetime;
 use crate::kafka::java::{parse_duration, partition_map_order, partition_map_order_sized};
 use logbus_client::text_file::{how_to_save, reason};
 use logbus_client::{At, read_text};
 use logbus_model::TimestampMs;
 use logbus_ops::csv;
+use logbus_ops::groups::OffsetRows;
 use logbus_ops::groups::streams_reset::{self, Ends};
 
 impl Reset<'_> {
@@ -240,16 +242,16 @@ fn plan(file: &str) -> Result<Vec<(At, i64)>, ActionError> {
         return Err(failed("java.text.ParseException", "Error parsing reset plan CSV file. It is empty,"));
     }
     let number = |text: &str| failed("java.lang.NumberFormatException", format!("For input string: \"{text}\""));
-    let mut wishes: BTreeMap<At, i64> = BTreeMap::new();
+    let mut rows = OffsetRows::default();
     let shape = "Reset plan CSV file is not following the format `TOPIC,PARTITION,OFFSET`.";
     for row in csv::read(&text).map_err(|error| failed("java.text.ParseException", error.to_string()))? {
         let [topic, partition, offset] = &row.fields[..] else {
             return Err(failed("java.text.ParseException", shape));
         };
         let at = partition.trim().parse().map_err(|_| number(partition))?;
-        wishes.insert((topic.trim().to_owned(), at), offset.trim().parse().map_err(|_| number(offset))?);
+        rows.insert(row.line, (topic.trim().to_owned(), at), offset.trim().parse().map_err(|_| number(offset))?);
     }
-    Ok(wishes.into_iter().collect())
+    Ok(last_offsets(file, rows).into_iter().collect())
 }
 
 #[cfg(test)]

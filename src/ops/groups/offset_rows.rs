@@ -1,0 +1,50 @@
+//! Collects the rows of an offsets file, and detects rows that contradict each other.
+
+use std::collections::BTreeMap;
+
+use logbus_client::At;
+
+/// The offsets in a file.
+#[derive(Debug, Default)]
+pub struct OffsetRows {
+    /// The offset in each partition's last row.
+    pub offsets: BTreeMap<At, i64>,
+    /// One message for each row that contradicts an earlier one.
+    pub conflicts: Vec<String>,
+    lines: BTreeMap<At, usize>,
+}
+
+impl OffsetRows {
+    /// Adds the row on `line`. Repeating a partition with the same offset is no conflict.
+    pub fn insert(&mut self, line: usize, at: At, offset: i64) {
+        let earlier = self.lines.insert(at.clone(), line).zip(self.offsets.insert(at.clone(), offset));
+        if let Some((earlier_line, earlier_offset)) = earlier.filter(|(_, earlier)| *earlier != offset) {
+            let (topic, partition) = at;
+            self.conflicts.push(format!(
+                "{topic}-{partition} has offset {earlier_offset} on line {earlier_line} and offset {offset} on line {line}"
+            ));
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::groups::reset::{parse_csv, parse_csv_rows};
+
+    #[test]
+    fn two_different_offsets_for_one_partition_are_refused() {
+        let text = "t,0,5\nt,1,6\nt,0,9\n";
+        assert_eq!(
+            parse_csv(text, "g").unwrap_err().to_string(),
+            "t-0 has offset 5 on line 1 and offset 9 on line 3; remove one of the two lines"
+        );
+        let rows = parse_csv_rows(text, "g").unwrap();
+        assert_eq!((rows.offsets[&("t".to_owned(), 0)], rows.conflicts.len()), (9, 1));
+    }
+
+    #[test]
+    fn an_identical_row_or_a_row_of_another_group_is_no_conflict() {
+        assert_eq!(parse_csv("t,0,5\nt,0,5\n", "g").unwrap().len(), 1);
+        assert_eq!(parse_csv("g,t,0,5\nother,t,0,9\n", "g").unwrap().len(), 1);
+    }
+}
