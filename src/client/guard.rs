@@ -64,11 +64,10 @@ impl Guard {
     /// # Errors
     /// [`ClientError::Config`] for a value that is not of its type.
     pub fn from_properties(properties: &Properties) -> Result<Guard> {
-        let list = properties.get(Guard::PROTECT).unwrap_or_default().split(',').map(str::trim);
         Ok(Guard {
             profile: properties.get(Guard::PROFILE).unwrap_or_default().to_owned(),
             read_only: properties.flag(Guard::READ_ONLY)?.unwrap_or(false),
-            protected: list.filter(|glob| !glob.is_empty()).map(str::to_owned).collect(),
+            protected: protected_globs(properties.get(Guard::PROTECT).unwrap_or_default()),
         })
     }
 
@@ -122,6 +121,24 @@ impl Guard {
     fn protection_of(&self, name: &str) -> Option<&str> {
         self.protected.iter().map(String::as_str).find(|glob| glob_matches(glob, name))
     }
+}
+
+/// Splits the value of `logbus.protect` into globs.
+///
+/// A properties file keeps quotes, brackets and trailing comments as part of the value, and a glob that silently matches
+/// nothing would protect nothing. Group ids may contain any of those characters, so both readings are protected.
+fn protected_globs(list: &str) -> Vec<String> {
+    let is_punctuation =
+        |c: char| c.is_whitespace() || "\"'`\u{201c}\u{201d}\u{201e}\u{2018}\u{2019}[]{};|".contains(c);
+    let mut globs = Vec::new();
+    for entry in list.split(',').map(str::trim) {
+        let uncommented = entry.split_once(" #").map_or(entry, |(before, _)| before);
+        // The lone `*` of `team *` must not protect every name.
+        let words = uncommented.split(is_punctuation).filter(|word| word.contains(char::is_alphanumeric));
+        globs.extend([entry, uncommented.trim_matches(is_punctuation)].into_iter().chain(words));
+    }
+    globs.dedup();
+    globs.into_iter().filter(|glob| !glob.is_empty()).map(str::to_owned).collect()
 }
 
 /// Whether a request only asks whether it would be accepted.
@@ -185,6 +202,25 @@ mod tests {
         for (glob, name) in [("prod-*", "my-prod-a"), ("a*b", "a-b-c"), ("?", ""), ("", "a")] {
             assert!(!glob_matches(glob, name), "{glob} {name}");
         }
+    }
+
+    #[test]
+    fn protected_globs_work_with_quotes_brackets_and_other_separators() {
+        let protects = |list: &str, name: &str| guard(&[(Guard::PROTECT, list)]).protection_of(name).is_some();
+        for list in [
+            "\"fresh*\"",
+            "'fresh*'",
+            "\u{201c}fresh*\u{201d}",
+            "\"audit, fresh*\"",
+            "[\"audit\", \"fresh*\"]",
+            "audit fresh*",
+            "audit;fresh*",
+            "fresh* # other teams read these",
+        ] {
+            assert!(protects(list, "fresh-1") && !protects(list, "other"), "{list}");
+        }
+        assert!(protects("\"*\"", "other"));
+        assert!(protects("team *", "team a") && !protects("team *", "other"));
     }
 
     #[test]
