@@ -369,6 +369,10 @@ impl DumpLog {
         out: &mut dyn Write,
         err: &mut dyn Write,
     ) -> Result<(), ShowError> {
+        // Kafka's tool ignores a name with an unknown suffix without checking that the file exists.
+        if !path.try_exists()? {
+            return Err(ShowError::Said("there is no such file or directory".to_owned()));
+        }
         let decode = self.decode(path);
         let extension = path.extension().and_then(|extension| extension.to_str());
         if !self.output.is_table() {

@@ -63,6 +63,15 @@ fn what_cannot_be_read_is_one_line_a_hint_and_exit_code_1() {
 }
 
 #[test]
+fn a_missing_path_fails_whatever_its_suffix_and_the_output_format() {
+    for words in [&["nowhere"][..], &["nowhere.txt", "-p"], &["nowhere", "-o", "json"], &[TXN, "nowhere"]] {
+        let (code, _, err) = dumped(words);
+        assert_eq!(code, Exit::Failed, "{words:?}");
+        assert!(err.contains(": there is no such file or directory"), "{err}");
+    }
+}
+
+#[test]
 fn filters_choose_records_and_the_batches_that_have_them() {
     let (_, out, _) = dumped(&[TXN, "-p", "-o", "json", "--key", "k2"]);
     let lines: Vec<serde_json::Value> = out.lines().map(|line| serde_json::from_str(line).unwrap()).collect();
