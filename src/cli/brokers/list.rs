@@ -6,6 +6,7 @@ use crate::human;
 use crate::output::Listing;
 use crate::partial_answer::PartialAnswer;
 use crate::table::Table;
+use logbus_model::address;
 use logbus_ops::brokers::{self, BrokerSummary, ClusterSummary};
 
 /// List brokers with what they lead and hold
@@ -48,7 +49,7 @@ fn table(cluster: &ClusterSummary, is_led: bool, wide: bool) -> Table {
         let free: Option<i64> = b.log_dirs.iter().map(|d| d.usable_bytes).sum();
         let mut row = vec![
             b.id.to_string(),
-            format!("{}:{}", b.host, b.port),
+            address(&b.host, b.port),
             b.rack.clone().unwrap_or_default(),
             b.leaders.to_string(),
             b.replicas.to_string(),

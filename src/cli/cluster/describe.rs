@@ -6,6 +6,7 @@ use crate::connect::Connect;
 use crate::error::{CliError, Exit};
 use crate::output::{Listing, Output, say};
 use crate::table::Table;
+use logbus_model::address;
 use logbus_ops::cluster::{Nodes, Side, nodes};
 
 /// Show the id, the controller and the brokers of any cluster
@@ -72,7 +73,7 @@ fn table(found: &Nodes) -> Table {
     for node in &found.nodes {
         table.row([
             node.id.to_string(),
-            format!("{}:{}", node.host, node.port),
+            address(&node.host, node.port),
             node.rack.clone().unwrap_or_default(),
             if node.fenced { "fenced" } else { "ok" }.to_owned(),
             if node.id == found.controller { "yes" } else { "" }.to_owned(),

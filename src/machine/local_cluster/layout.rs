@@ -51,7 +51,7 @@ impl Node {
             let found = listeners.find(|l| config.is_controller_listener(&l.name) == of_controller)?;
             // The nodes are on this machine: one on every address is on the loopback one too.
             let host = if found.host.is_empty() || found.is_on_every_address() { "127.0.0.1" } else { &found.host };
-            Some(format!("{host}:{}", found.port))
+            Some(logbus_model::address(host, found.port))
         };
         Ok(Node {
             id: config.node_id().get(),
@@ -60,7 +60,7 @@ impl Node {
             is_controller: config.has_role(Role::Controller),
             kafka: address(false).filter(|_| config.has_role(Role::Broker)),
             controller: address(true).filter(|_| config.has_role(Role::Controller)),
-            admin: config.admin_listener().map(|(host, port)| format!("{host}:{port}")),
+            admin: config.admin_listener().map(|(host, port)| logbus_model::address(host, port)),
             config,
         })
     }

@@ -149,7 +149,8 @@ impl History {
             MetadataRecord::RegisterBrokerRecord(r) => {
                 let (fenced, in_controlled_shutdown) = (r.fenced, r.in_controlled_shutdown);
                 self.brokers.insert(r.broker_id, Broker { fenced, in_controlled_shutdown });
-                let listeners: Vec<String> = r.end_points.iter().map(|e| format!("{}:{}", e.host, e.port)).collect();
+                let listeners: Vec<String> =
+                    r.end_points.iter().map(|e| logbus_model::address(&e.host, e.port)).collect();
                 let why = if fenced { "fenced until it has caught up" } else { "" };
                 self.broker(at, r.broker_id, &format!("registered at {}", listeners.join(", ")), why);
             }

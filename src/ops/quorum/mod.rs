@@ -11,7 +11,7 @@ use serde::{Deserialize, Serialize};
 use super::cluster::{self, Side};
 use crate::Result;
 use logbus_client::{ClientError, Cluster, Target, who_leads};
-use logbus_model::{ErrorCode, Uuid, uuid_as_text};
+use logbus_model::{ErrorCode, Uuid, address, uuid_as_text};
 use logbus_wire::messages::describe_quorum::{DescribeQuorumResponse, ReplicaState};
 
 /// The topic that the quorum keeps.
@@ -80,7 +80,7 @@ impl Quorum {
         ClientError::check(answer.error_code, answer.error_message.as_deref(), about)?;
         let nodes = answer.nodes.into_iter().map(|node| QuorumNode {
             id: node.node_id,
-            endpoints: node.listeners.iter().map(|l| format!("{}://{}:{}", l.name, l.host, l.port)).collect(),
+            endpoints: node.listeners.iter().map(|l| format!("{}://{}", l.name, address(&l.host, l.port))).collect(),
         });
         let nodes = nodes.collect();
         let partition = answer.topics.into_iter().flat_map(|topic| topic.partitions).next().ok_or_else(|| {

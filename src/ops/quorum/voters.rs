@@ -8,7 +8,7 @@ use crate::Result;
 use crate::cluster::{self, Side};
 use logbus_client::{ClientError, Cluster, Properties, Target};
 use logbus_log::files::MetaProperties;
-use logbus_model::{Uuid, uuid_as_text};
+use logbus_model::{Uuid, address, uuid_as_text};
 use logbus_wire::messages::add_raft_voter::{AddRaftVoterRequest, Listener};
 use logbus_wire::messages::remove_raft_voter::RemoveRaftVoterRequest;
 
@@ -27,7 +27,7 @@ pub struct NewVoter {
 impl NewVoter {
     /// `LISTENER://host:port`, one for each listener.
     pub fn addresses(&self) -> Vec<String> {
-        self.endpoints.iter().map(|(name, host, port)| format!("{name}://{host}:{port}")).collect()
+        self.endpoints.iter().map(|(name, host, port)| format!("{name}://{}", address(host, port))).collect()
     }
 }
 

@@ -277,7 +277,7 @@ async fn connect(options: &Options) -> Result<Site, ReassignError> {
         let asked = entry.request(Target::Any, &request).await.map_err(OpsError::from);
         let answer = asked.map_err(future("describeCluster"))?;
         if let Some(active) = answer.brokers.iter().find(|b| b.broker_id == answer.controller_id) {
-            config.bootstrap = vec![format!("{}:{}", active.host, active.port)];
+            config.bootstrap = vec![logbus_model::address(&active.host, active.port)];
         }
     }
     Ok(Site { cluster: Cluster::new(config), by_controller })
