@@ -13,6 +13,8 @@ use super::run_future::run_future;
 use super::{human, note, progress, proof};
 use logbus_client::{ClientConfig, Cluster, Properties, parse_bootstrap};
 use logbus_machine::profiles::Profiles;
+use logbus_model::shell_quoted;
+pub use logbus_model::shell_word;
 use logbus_ops::cluster::Side;
 use logbus_ops::evidence::Evidence;
 
@@ -157,17 +159,6 @@ impl Connect {
     {
         self.run(|cluster| progress::shown(doing, operation(cluster)))
     }
-}
-
-/// As one word of a shell.
-pub fn shell_quoted(text: &str) -> String {
-    format!("'{}'", text.replace('\'', "'\\''"))
-}
-
-/// The same, left as it is where a shell would leave it.
-pub fn shell_word(text: &str) -> String {
-    let is_plain = |c: char| c.is_ascii_alphanumeric() || "._-:,/@+".contains(c);
-    if !text.is_empty() && text.chars().all(is_plain) { text.to_owned() } else { shell_quoted(text) }
 }
 
 /// An environment variable that says something.

@@ -18,7 +18,7 @@ use logbus_client::{
 };
 use logbus_java_regex::JavaRegex;
 use logbus_machine::profiles::Profiles;
-use logbus_model::TimestampMs;
+use logbus_model::{SuggestedCommand, TimestampMs};
 use logbus_ops::copy::{self, Filter, Job, Partitioning, Report, Resume, Route, Seen, Until};
 
 /// Headers in which those who write dead-letter topics note where a record came from.
@@ -314,8 +314,8 @@ impl Common {
             let n = report.counts.unrouted;
             CliError::failed(format!("{n} records have no header that says where they came from"))
                 .with_hint(format!(
-                    "`logbus redrive {} TOPIC` sends them, and none twice; --origin-header names another header",
-                    job.from
+                    "`{}` sends them, and none twice; --origin-header names another header",
+                    SuggestedCommand::new("redrive").arg(&job.from).arg("TOPIC")
                 ))
                 .print();
             return Ok(Exit::Partly);

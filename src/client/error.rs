@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use super::security::{SaslFailure, TlsFailure};
 use logbus_credentials::store::StoreError;
-use logbus_model::ErrorCode;
+use logbus_model::{ErrorCode, SuggestedCommand};
 use logbus_wire::api::ApiKey;
 use logbus_wire::batch::BatchError;
 use logbus_wire::codec::DecodeError;
@@ -239,7 +239,8 @@ impl ClientError {
             },
             ClientError::Unsupported { .. } => "`logbus brokers api-versions` shows what the broker speaks".into(),
             ClientError::Guarded { profile, .. } => {
-                format!("choose another profile with -C, or change this one: `logbus profiles show {profile}`")
+                let show = SuggestedCommand::new("profiles show").arg(profile);
+format!("choose another profile with -C, or change this one: `{show}`")
             }
             ClientError::Tls { failure, .. } => failure.hint(),
             ClientError::Sasl { failure, .. } => failure.hint(),

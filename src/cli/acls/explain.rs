@@ -5,13 +5,13 @@ use std::net::IpAddr;
 use serde::Serialize;
 
 use super::{Resources, line, parse_principal, table};
-use crate::connect::{Connect, shell_word};
+use crate::connect::Connect;
 use crate::error::{CliError, Exit};
 use crate::output::Listing;
 use logbus_broker::runtime::access::{
     AccessPolicy, AccessRules, OPEN_WITHOUT_ENTRIES, SUPER_USERS, Verdict, address_text,
 };
-use logbus_model::Principal;
+use logbus_model::{Principal, SuggestedCommand};
 use logbus_ops::acls::{Acl, Entry, Operation, Pattern, PatternType, Permission, ResourceType};
 use logbus_ops::rights::{self, Known, Seen};
 use logbus_wire::records::metadata::AccessControlEntryRecord;
@@ -189,19 +189,20 @@ impl Args {
     fn hint(&self, told: &Explanation) -> String {
         match &told.entry {
             Some(entry) => {
-                let mut words = format!("logbus acls remove {}", about(&entry.pattern));
-                words += &format!(" --principal {}", shell_word(&entry.entry.principal));
-                words += &format!(" --host {}", shell_word(&entry.entry.host));
-                format!("`{words} --operation {} --denying --yes` takes the entry away", entry.entry.operation.typed())
+                let remove = with_resource(SuggestedCommand::new("acls remove"), &entry.pattern)
+                    .option("--principal", &entry.entry.principal)
+                    .option("--host", &entry.entry.host)
+                    .option("--operation", entry.entry.operation.typed())
+                    .flag("--denying --yes");
+                format!("`{remove}` takes the entry away")
             }
             None => {
-                let from = self.host.map(|host| format!(" --host {}", address_text(host))).unwrap_or_default();
-                let who = shell_word(&self.principal);
-                let operation = self.operation.typed();
-                format!(
-                    "`logbus acls add {} --allow {who}{from} --operation {operation}` allows it",
-                    about(&told.resource)
-                )
+                let mut add =
+                    with_resource(SuggestedCommand::new("acls add"), &told.resource).option("--allow", &self.principal);
+                if let Some(host) = self.host {
+                    add = add.option("--host", address_text(host));
+                }
+                format!("`{}` allows it", add.option("--operation", self.operation.typed()))
             }
         }
     }
@@ -211,18 +212,18 @@ const fn yes_or_no(told: &Explanation) -> &'static str {
     if told.allowed { "allowed" } else { "not allowed" }
 }
 
-/// The options that name a resource.
-fn about(pattern: &Pattern) -> String {
+/// Adds the options that name a resource.
+fn with_resource(command: SuggestedCommand, pattern: &Pattern) -> SuggestedCommand {
     let option = match pattern.kind {
-        ResourceType::Cluster => return "--cluster".to_owned(),
+        ResourceType::Cluster => return command.flag("--cluster"),
         ResourceType::Group => "--group",
         ResourceType::TransactionalId => "--transactional-id",
         ResourceType::DelegationToken => "--token",
         ResourceType::User => "--user",
         ResourceType::Topic | ResourceType::Unknown | ResourceType::Any => "--topic",
     };
-    let how = if pattern.pattern == PatternType::Prefixed { " --prefixed" } else { "" };
-    format!("{option} {}{how}", shell_word(&pattern.name))
+    let command = command.option(option, &pattern.name);
+    if pattern.pattern == PatternType::Prefixed { command.flag("--prefixed") } else { command }
 }
 
 fn record(acl: &Acl) -> AccessControlEntryRecord {

@@ -5,6 +5,7 @@ use crate::error::{CliError, Exit};
 use crate::human;
 use crate::output::Listing;
 use crate::table::Table;
+use logbus_model::SuggestedCommand;
 use logbus_ops::restart::{self, Reason, Verdict};
 
 /// Say whether a broker can be restarted without anybody noticing; exit code 5 if not
@@ -35,16 +36,17 @@ impl Args {
 
 /// Where to go on from the first reason.
 fn hint(reason: &Reason) -> String {
+    let grow = |topic, to| SuggestedCommand::new("topics alter").arg(topic).option("--replication-factor", to);
     match reason {
         Reason::LastInSync { .. } => "`logbus isr` shows which replicas are not in sync, and why".to_owned(),
         Reason::UnderMinIsr { replicas, left, .. } if left + 1 < *replicas => {
             "`logbus isr` shows which replicas are not in sync, and why".to_owned()
         }
         Reason::OnlyReplica { topic, .. } => {
-            format!("`logbus topics alter {topic} --replication-factor 2` would give it another replica")
+            format!("`{}` would give it another replica", grow(topic, 2))
         }
         Reason::UnderMinIsr { topic, replicas, .. } => {
-            format!("`logbus topics alter {topic} --replication-factor {}` would give it one to spare", replicas + 1)
+            format!("`{}` would give it one to spare", grow(topic, replicas + 1))
         }
         Reason::Reassignment { .. } => "`logbus partitions reassign status` shows how far it is".to_owned(),
         Reason::Unanswered { .. } => "`logbus health` shows who is missing, and what follows".to_owned(),

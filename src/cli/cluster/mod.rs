@@ -13,6 +13,7 @@ use clap::Subcommand;
 
 use super::error::{CliError, Exit};
 use logbus_machine::local_cluster::{LocalError, Node, nodes, pick};
+use logbus_model::shell_word;
 
 /// The verbs.
 #[derive(Debug, Subcommand)]
@@ -76,7 +77,7 @@ impl Home {
         if self.dir.as_os_str() == "./logbus-cluster" {
             String::new()
         } else {
-            format!(" --dir {}", self.dir.display())
+            format!(" --dir {}", shell_word(&self.dir.to_string_lossy()))
         }
     }
 }

@@ -11,6 +11,7 @@ use super::progress::Progress;
 use crate::human;
 use crate::output::Output;
 use crate::table::Table;
+use logbus_model::SuggestedCommand;
 use logbus_offline::dump::{DumpError, Fault, SegmentSummary, cores, in_order, segments};
 
 #[derive(Serialize)]
@@ -64,7 +65,8 @@ pub(super) fn table(
         out.flush()?;
         let summary = &broken.summary;
         let from = summary.last_offset.unwrap_or(summary.base_offset).saturating_sub(10).max(summary.base_offset);
-        writeln!(err, "next: logbus dump-log {} --print-data-log --from-offset {from}", broken.file.display())?;
+        let dump = SuggestedCommand::new("dump-log").arg(broken.file.display());
+        writeln!(err, "next: {}", dump.flag("--print-data-log").option("--from-offset", from))?;
     }
     Ok(())
 }

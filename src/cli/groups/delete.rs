@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use super::describe_command;
 use crate::actions::Actions;
 use crate::connect::Connect;
 use crate::error::{CliError, Exit};
@@ -114,7 +115,7 @@ async fn delete_each(cluster: &Cluster, wanted: Vec<String>) -> Vec<(String, Ans
 /// Why a group stays.
 pub fn stays(group: &str, refusal: &Refusal) -> CliError {
     let hint = match refusal.code {
-        ErrorCode::NonEmptyGroup => format!("stop its members: logbus groups describe {group} --members"),
+        ErrorCode::NonEmptyGroup => format!("stop its members: {}", describe_command(group).flag("--members")),
         _ => "`logbus groups list` shows the groups there are".into(),
     };
     CliError::failed(format!("cannot delete group {group}: {}", refusal.text())).with_hint(hint)
@@ -157,9 +158,9 @@ impl OffsetsArgs {
             } else {
                 let hint = match code {
                     ErrorCode::GroupSubscribedToTopic => {
-                        format!("stop its members: logbus groups describe {shown} --members")
+                        format!("stop its members: {}", describe_command(&shown).flag("--members"))
                     }
-                    _ => format!("`logbus groups describe {shown}` shows what it has committed"),
+                    _ => format!("`{}` shows what it has committed", describe_command(&shown)),
                 };
                 let error = CliError::failed(format!("{name}: {}", code.message())).with_hint(hint);
                 actions.refused(&name, &error);

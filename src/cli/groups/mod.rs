@@ -9,6 +9,7 @@ pub(super) mod reset_offsets;
 use clap::Subcommand;
 
 use super::error::{CliError, Exit};
+use logbus_model::SuggestedCommand;
 
 /// The verbs.
 #[derive(Debug, Subcommand)]
@@ -52,4 +53,14 @@ fn parse_topic(text: &str) -> Result<(String, Option<Vec<i32>>), String> {
         Ok(ids) if !topic.is_empty() => Ok((topic.to_owned(), Some(ids))),
         _ => Err(format!("`{text}` is not TOPIC or TOPIC:0,1,2")),
     }
+}
+
+/// Returns the command that describes a group.
+fn describe_command(group: &str) -> SuggestedCommand {
+    SuggestedCommand::new("groups describe").arg(group)
+}
+
+/// Returns the command that restores the offsets in an undo file.
+pub fn undo_command(file: &std::path::Path) -> SuggestedCommand {
+    SuggestedCommand::new("groups undo-reset").arg(file.display()).flag("--execute")
 }

@@ -4,6 +4,7 @@ use std::path::PathBuf;
 
 use serde::Serialize;
 
+use super::{describe_command, undo_command};
 use crate::connect::Connect;
 use crate::error::{CliError, Exit};
 use crate::human;
@@ -116,7 +117,7 @@ impl CloneArgs {
         let saved = found.for_group(&self.to);
         if saved.offsets.is_empty() {
             return Err(CliError::failed(format!("group {} has committed nothing there", self.from))
-                .with_hint(format!("`logbus groups describe {}` shows what it has", self.from)));
+                .with_hint(format!("`{}` shows what it has", describe_command(&self.from))));
         }
         self.common.run(&saved)
     }
@@ -133,7 +134,7 @@ impl Common {
             let path =
                 self.connect.run(|cluster| async move { way_back::write(&cluster, &saved.group, at, file).await })?;
             let restored = self.connect.run(|cluster| async move { saved::restore(&cluster, saved).await });
-            note!("the way back: logbus groups undo-reset {} --execute", path.display());
+            note!("the way back: {}", undo_command(&path));
             restored?;
             true
         } else {

@@ -3,6 +3,7 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
+use super::{describe_command, undo_command};
 use crate::connect::Connect;
 use crate::error::{CliError, Exit};
 use crate::human;
@@ -124,7 +125,7 @@ impl Args {
             (true, true, _) | (true, false, ResetTo::Each(_)) => Scope::Committed,
             _ => {
                 return Err(CliError::usage("say which topics: --topic NAME or --all-topics")
-                    .with_hint(format!("`logbus groups describe {}` shows them", self.group)));
+                    .with_hint(format!("`{}` shows them", describe_command(&self.group))));
             }
         };
         let (group, execute) = (self.group.clone(), self.execute || self.yes);
@@ -158,7 +159,7 @@ impl Args {
                     if gone.is_empty() { "nobody: it had no members".to_owned() } else { gone.join(", ") }
                 );
             }
-            note!("the way back: logbus groups undo-reset {} --execute", back.display());
+            note!("the way back: {}", undo_command(&back));
             moved?;
         }
         if self.export {

@@ -5,7 +5,7 @@ use crate::error::{CliError, Exit};
 use crate::output::{Output, say};
 use crate::table::Table;
 use logbus_client::{Cluster, Topics};
-use logbus_model::{ErrorCode, SortRows as _};
+use logbus_model::{ErrorCode, SortRows as _, SuggestedCommand};
 use logbus_ops::elections::{self, Election, ElectionOutcome, ElectionType};
 
 /// Elect leaders: the preferred replicas, or any that are left
@@ -69,7 +69,7 @@ pub fn refusal_of(election: &Election) -> Option<CliError> {
     let at = format!("{}:{}", election.topic, election.partition);
     let hint = match refusal.code {
         ErrorCode::UnknownTopicOrPartition => "`logbus topics list` shows the topics there are".to_owned(),
-        _ => format!("`logbus isr {}` shows which replicas are in sync", election.topic),
+        _ => format!("`{}` shows which replicas are in sync", SuggestedCommand::new("isr").arg(&election.topic)),
     };
     Some(CliError::failed(format!("no election of {at}: {}", refusal.text())).with_hint(hint))
 }

@@ -3,13 +3,13 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
-use crate::connect::{Connect, shell_quoted};
+use crate::connect::Connect;
 use crate::error::{CliError, Exit};
 use crate::human;
 use crate::output::{Listing, say};
 use crate::partial_answer::PartialAnswer;
 use crate::table::Table;
-use logbus_model::TimestampMs;
+use logbus_model::{TimestampMs, shell_quoted};
 use logbus_ops::report::stale::{self, Kind, Report, Stale, Why};
 
 /// Show topics and groups that nobody seems to use
@@ -105,13 +105,20 @@ fn table(found: &[Stale]) -> Table {
 /// The deletions as commands, each below its reason; `cluster` are the options that name it. What may well be in use is
 /// left to the reader.
 fn script(found: &[Stale], cluster: &str) -> String {
-    let mut text = String::from("#!/bin/sh\nset -eu\n");
+    let mut text = String::new();
     for one in found {
         let name = shell_quoted(&one.name);
         let mark = if one.compacted { "# " } else { "" };
-        text.push_str(&format!("# {}\n{mark}logbus {}s delete {name}{cluster} --yes\n", reason(one), kind(one.kind)));
+        let arguments = if one.name.starts_with('-') {
+            format!("{cluster} --yes -- {name}")
+        } else {
+            format!(" {name}{cluster} --yes")
+        };
+        text.push_str(&format!("# {}\n{mark}logbus {}s delete{arguments}\n", reason(one), kind(one.kind)));
     }
-    text
+    // Control characters are quoted as $'\x0a', which not every sh reads.
+    let shell = if text.contains("$'\\x") { "bash" } else { "sh" };
+    format!("#!/bin/{shell}\nset -eu\n{text}")
 }
 
 #[cfg(test)]
@@ -130,6 +137,9 @@ mod tests {
         };
         let topic =
             Stale { kind: Kind::Topic, name: "_schemas".into(), why: Why::Idle, compacted: true, ..group.clone() };
+        let named = |name: &str| script(&[Stale { name: name.into(), ..group.clone() }], "");
+        assert!(named("--help").ends_with("\nlogbus groups delete --yes -- '--help'\n"));
+        assert!(named("a\nb").starts_with("#!/bin/bash\n"));
         assert_eq!(
             script(&[group], " -b 'b:9'"),
             "#!/bin/sh\nset -eu\n# no members, no offsets\nlogbus groups delete 'it'\\''s' -b 'b:9' --yes\n"

@@ -5,7 +5,7 @@ use crate::connect::Connect;
 use crate::error::{CliError, Exit};
 use crate::human;
 use crate::output::Output;
-use logbus_model::ErrorCode;
+use logbus_model::{ErrorCode, SuggestedCommand};
 use logbus_ops::topics::ListedTopic;
 use logbus_ops::topics::busy::{Back, BusyTopic, busy, come_back};
 use logbus_ops::{OpsError, Outcome, topics};
@@ -129,9 +129,9 @@ pub fn is_back(back: &Back) -> CliError {
         before.replication_factor
     );
     CliError::failed(text).with_hint(format!(
-        "stop who writes (`logbus producers list {name}`) and delete it again; or, to keep it, \
-         `logbus topics alter {name} -p {}`",
-        before.partitions
+        "stop who writes (`{}`) and delete it again; or, to keep it, `{}`",
+        SuggestedCommand::new("producers list").arg(name),
+        SuggestedCommand::new("topics alter").arg(name).option("-p", before.partitions)
     ))
 }
 

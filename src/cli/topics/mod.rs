@@ -11,7 +11,7 @@ mod trim;
 use clap::Subcommand;
 
 use super::error::{CliError, Exit};
-use logbus_model::ErrorCode;
+use logbus_model::{ErrorCode, SuggestedCommand};
 use logbus_ops::{Outcome, Refusal};
 
 /// The verbs.
@@ -80,14 +80,17 @@ fn first_line(text: &str) -> &str {
 fn hint(refusal: &Refusal, name: &str) -> Option<String> {
     Some(match refusal.code {
         ErrorCode::TopicAlreadyExists => {
-            format!("`logbus topics describe {name}` shows it; --if-not-exists accepts it")
+            format!("`{}` shows it; --if-not-exists accepts it", SuggestedCommand::new("topics describe").arg(name))
         }
         ErrorCode::UnknownTopicOrPartition => "`logbus topics list` shows the topics there are".into(),
         ErrorCode::InvalidReplicationFactor => {
             "--replication-factor 1, or start more brokers; `logbus brokers list` shows those there are".into()
         }
         ErrorCode::InvalidPartitions => "partitions can only be added, one at least".into(),
-        ErrorCode::InvalidConfig => format!("`logbus configs describe --topic {name} --all` shows names and values"),
+        ErrorCode::InvalidConfig => {
+            let describe = SuggestedCommand::new("configs describe").option("--topic", name).flag("--all");
+            format!("`{describe}` shows names and values")
+        }
         ErrorCode::TopicDeletionDisabled => "delete.topic.enable is false on the brokers".into(),
         _ => return None,
     })

@@ -7,6 +7,7 @@ use crate::acls::Operation;
 use crate::cluster::Side;
 use logbus_client::security::{ProblemKind, SaslFailure, TlsFailure};
 use logbus_client::{ClientConfig, ClientError, Connection};
+use logbus_model::SuggestedCommand;
 use logbus_wire::messages::describe_cluster::{DescribeClusterRequest, DescribeClusterResponse};
 
 /// A way from a node to others.
@@ -174,8 +175,9 @@ impl Way {
         let user = self.config.security.sasl.as_ref().and_then(|sasl| sasl.user());
         let who = format!("User:{}", user.unwrap_or("NAME"));
         let detail = "this node lacks ClusterAction on the cluster: the others do not take its word";
-        Step::new(STEP, &subject, Health::Failed, detail).with_hint(format!(
-            "name {who} in super.users of every node, or `logbus acls add --cluster --allow {who} --operation cluster-action`"
-        ))
+        let add =
+            SuggestedCommand::new("acls add --cluster").option("--allow", &who).flag("--operation cluster-action");
+        Step::new(STEP, &subject, Health::Failed, detail)
+            .with_hint(format!("name {who} in super.users of every node, or `{add}`"))
     }
 }

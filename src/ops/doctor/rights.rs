@@ -3,7 +3,7 @@
 use super::{Health, Step};
 use crate::acls::{Operation, ResourceType};
 use logbus_client::{ClientError, Cluster, Target};
-use logbus_model::ErrorCode;
+use logbus_model::{ErrorCode, SuggestedCommand};
 use logbus_wire::messages::describe_groups::DescribeGroupsRequest;
 use logbus_wire::messages::metadata::{MetadataRequest, MetadataRequestTopic};
 
@@ -68,11 +68,13 @@ fn on(kind: ResourceType, name: &str, rights: Rights, needed: &[Operation], who:
         entries.push(Operation::Describe);
     }
     let listed = entries.iter().map(|operation| operation.typed()).collect::<Vec<_>>().join(",");
-    let (thing, who) = (format!("--{word} {}", quoted(name)), quoted(who.unwrap_or("User:NAME")));
-    let (first, rest) = (entries[0].typed(), "says whether one denies it");
+    let option = if kind == ResourceType::Group { "--group" } else { "--topic" };
+    let command = |subcommand| SuggestedCommand::new(subcommand).option(option, name);
+    let who = who.unwrap_or("User:NAME");
+    let add = command("acls add").option("--allow", who).option("--operation", listed);
+    let explain = command("acls explain").option("--principal", who).option("--operation", entries[0].typed());
     let hint = format!(
-        "whoever administers the cluster grants it: `logbus acls add {thing} --allow {who} --operation {listed}`; where \
-         that does not help, `logbus acls explain {thing} --principal {who} --operation {first}` {rest}"
+        "whoever administers the cluster grants it: `{add}`; where that does not help, `{explain}` says whether one denies it"
     );
     let detail = format!("this principal lacks {} on {subject}", words(&missing));
     Step::new(STEP, &subject, Health::Failed, detail).with_hint(hint)
@@ -81,12 +83,6 @@ fn on(kind: ResourceType, name: &str, rights: Rights, needed: &[Operation], who:
 /// The principal that a login leads to. The name that a certificate stands for is the broker's to say.
 fn principal(cluster: &Cluster) -> Option<String> {
     cluster.config().security.sasl.as_ref()?.user().map(|user| format!("User:{user}"))
-}
-
-/// As one word of a shell.
-fn quoted(text: &str) -> String {
-    let is_plain = |c: char| c.is_ascii_alphanumeric() || "._-:,/@+".contains(c);
-    if text.chars().all(is_plain) { text.to_owned() } else { format!("'{}'", text.replace('\'', "'\\''")) }
 }
 
 /// Whether a topic may be read, and written where that is wanted; `None` when there is no such topic, or nobody tells.

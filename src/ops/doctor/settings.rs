@@ -5,7 +5,7 @@ use super::{Checkup, Health, Step};
 use crate::configs::{self, Resource};
 use crate::{health, in_sync};
 use logbus_client::{Cluster, Metadata, Topic};
-use logbus_model::OFFSETS_TOPIC;
+use logbus_model::{OFFSETS_TOPIC, SuggestedCommand};
 
 const STEP: &str = "settings";
 const MIN_ISR: &str = "min.insync.replicas";
@@ -56,11 +56,12 @@ fn in_sync_replicas(topics: &[(&Topic, usize)]) -> Option<Step> {
         text
     };
     let hint = |topic: &Topic, replicas: usize| {
-        format!("`logbus configs set --topic {} {MIN_ISR}={}` leaves one to spare", topic.name, replicas.max(2) - 1)
+        let set = SuggestedCommand::new("configs set").option("--topic", &topic.name);
+        format!("`{}` leaves one to spare", set.arg(format!("{MIN_ISR}={}", replicas.max(2) - 1)))
     };
     let replicas = |topic: &Topic| topic.partitions.iter().map(|p| p.replicas.len()).min().unwrap_or_default();
     if let Some((first, _)) = shut.first() {
-        let hint = format!("`logbus isr {}` shows which replicas are out, and why", first.name);
+        let hint = format!("`{}` shows which replicas are out, and why", SuggestedCommand::new("isr").arg(&first.name));
         return Some(Step::new(STEP, "topics", Health::Failed, listed(&shut)).with_hint(hint));
     }
     let (first, _) = tight.first()?;

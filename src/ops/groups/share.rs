@@ -8,7 +8,7 @@ use super::reset::{self, ResetPlan, ResetTo, Scope};
 use super::{DescribedGroup, Member};
 use crate::{OpsError, Outcome, Refusal, Result};
 use logbus_client::{At, ClientError, Cluster, Target};
-use logbus_model::{ErrorCode, SortRows as _};
+use logbus_model::{ErrorCode, SortRows as _, SuggestedCommand};
 use logbus_wire::messages::alter_share_group_offsets::{
     AlterShareGroupOffsetsRequest, AlterShareGroupOffsetsRequestPartition, AlterShareGroupOffsetsRequestTopic,
 };
@@ -188,7 +188,10 @@ pub async fn refuse(cluster: &Cluster, plan: &ResetPlan) -> Result<()> {
     Err(OpsError::Blocked {
         message: format!("{group} is a share group: it stands at start offsets, not at committed ones"),
         details: Vec::new(),
-        hint: format!("`logbus kafka-share-groups --reset-offsets --group {group}` moves them"),
+        hint: format!(
+            "`{}` moves them",
+            SuggestedCommand::new("kafka-share-groups --reset-offsets").option("--group", group)
+        ),
     })
 }
 

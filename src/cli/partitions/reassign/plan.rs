@@ -9,6 +9,7 @@ use crate::error::{CliError, Exit};
 use crate::output::{Output, say};
 use crate::partitions::carry_out;
 use logbus_client::Cluster;
+use logbus_model::SuggestedCommand;
 use logbus_ops::reassign::leaders::even_leaders;
 use logbus_ops::reassign::requests::LogDirs;
 use logbus_ops::reassign::{Layout, Plan, apply, balance, file, gather, plan};
@@ -76,7 +77,8 @@ impl Args {
                 carry_out::show(&plan, &self.output)?;
                 std::fs::write(path, text).map_err(|e| CliError::file("write", path, &e))?;
                 if !plan.moves.is_empty() {
-                    note!("next: logbus partitions reassign apply {} --throttle 50MB", path.display());
+                    let apply = SuggestedCommand::new("partitions reassign apply").arg(path.display());
+                    note!("next: {}", apply.flag("--throttle 50MB"));
                 }
             }
             None => carry_out::show(&plan, &self.output)?,
