@@ -21,6 +21,7 @@ test: setup lint ## everything that a change must pass; installs what the tests 
 	scripts/parity --logbus $(QUICK) --stored tests/golden/parity
 
 test-full: test parity flights sim chaos contract package-test ## make test and the slow suites, as root: about two hours
+	PROPTEST_CASES=3000 cargo test --profile quick --lib cleaner::
 
 # In the profile of the tests, which need the same build scripts and macros.
 lint: ## formatting, clippy, and the lints of shell and Python

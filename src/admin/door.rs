@@ -21,6 +21,7 @@ use logbus_broker::Broker;
 use logbus_broker::net::Asker;
 use logbus_broker::runtime::logins::{Outcome, Passwords, Refused, Rules, Way};
 use logbus_config::{BrokerConfig, SecurityProtocol};
+use logbus_model::SuggestedCommand;
 use logbus_model::acl::{Operation, ResourceType};
 use logbus_model::{Principal, TimestampMs, base64_decode};
 
@@ -255,7 +256,8 @@ impl Guard {
         }
         let (who, word) = (&asker.principal, operation.word().to_lowercase());
         let text = format!(
-            "{who} may not {word} the cluster: `logbus acls add --cluster --allow {who} --operation {word}` allows it"
+            "{who} may not {word} the cluster: `{}` allows it",
+            SuggestedCommand::new("acls add --cluster").option("--allow", &who).option("--operation", &word)
         );
         Err(Problem::new(StatusCode::FORBIDDEN, 40301, text))
     }

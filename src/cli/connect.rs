@@ -13,8 +13,7 @@ use super::run_future::run_future;
 use super::{human, note, progress, proof};
 use logbus_client::{ClientConfig, Cluster, Properties, parse_bootstrap};
 use logbus_machine::profiles::Profiles;
-use logbus_model::shell_quoted;
-pub use logbus_model::shell_word;
+use logbus_model::{shell_quoted, shell_word};
 use logbus_ops::cluster::Side;
 use logbus_ops::evidence::Evidence;
 

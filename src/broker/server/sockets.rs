@@ -30,7 +30,7 @@ pub(super) async fn bind(config: &BrokerConfig) -> Result<(Bound, Bound), StartE
             continue;
         }
         let host = if listener.host.is_empty() { "0.0.0.0" } else { &listener.host };
-        let address = format!("{host}:{}", listener.port);
+        let address = logbus_model::address(host, listener.port);
         let socket =
             listen(&address, config).await.map_err(|source| StartError::Bind { address: address.clone(), source })?;
         if is_controllers { &mut controllers } else { &mut brokers }.push((listener.name.clone(), socket));

@@ -2,11 +2,12 @@
 
 use serde::Serialize;
 
-use crate::connect::{Connect, shell_word};
+use crate::connect::Connect;
 use crate::error::{CliError, Exit};
 use crate::human;
 use crate::output::Listing;
 use crate::table::Table;
+use logbus_model::SuggestedCommand;
 use logbus_ops::quotas::{EntityType, Part};
 use logbus_ops::throttle::{self, Decided, Kind, Limit, NOBODY, Shared};
 
@@ -127,17 +128,17 @@ fn shown(entity: &[Part]) -> String {
 
 /// The command that changes the quota that counts.
 fn change(decided: &Decided) -> String {
-    let option = |part: &Part| match (part.kind, &part.name) {
-        (EntityType::User, Some(name)) => format!("--user {}", shell_word(name)),
-        (EntityType::User, None) => "--default-user".to_owned(),
-        (EntityType::ClientId, Some(id)) => format!("--client-id {}", shell_word(id)),
-        (EntityType::ClientId, None) => "--default-client".to_owned(),
-        (EntityType::Ip, Some(address)) => format!("--ip {address}"),
-        (EntityType::Ip, None) => "--default-ip".to_owned(),
+    let with_entity = |command: SuggestedCommand, part: &Part| match (part.kind, &part.name) {
+        (EntityType::User, Some(name)) => command.option("--user", name),
+        (EntityType::User, None) => command.flag("--default-user"),
+        (EntityType::ClientId, Some(id)) => command.option("--client-id", id),
+        (EntityType::ClientId, None) => command.flag("--default-client"),
+        (EntityType::Ip, Some(address)) => command.option("--ip", address),
+        (EntityType::Ip, None) => command.flag("--default-ip"),
     };
     let entity = decided.limits.first().map_or(&[][..], |limit| &limit.entity);
-    let options: Vec<String> = entity.iter().map(option).collect();
-    format!("logbus quotas set {} {}=LIMIT", options.join(" "), decided.quota.name())
+    let command = entity.iter().fold(SuggestedCommand::new("quotas set"), with_entity);
+    command.arg(format!("{}=LIMIT", decided.quota.name())).into()
 }
 
 #[cfg(test)]

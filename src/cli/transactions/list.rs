@@ -19,7 +19,7 @@ pub struct Args {
     /// Only those whose transaction is open for longer than this
     #[arg(long, value_name = "TIME", value_parser = human::parse_duration)]
     longer_than: Option<Duration>,
-    /// Only those that match this regular expression
+    /// List only transactional ids that match this regular expression (RE2 syntax)
     #[arg(long, value_name = "REGEX")]
     pattern: Option<String>,
     #[command(flatten)]

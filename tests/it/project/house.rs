@@ -73,7 +73,9 @@ fn floors_of_the_broker_import_only_floors_below_them() {
 #[test]
 fn pure_rooms_name_nothing_impure() {
     let mut wrong = Vec::new();
-    for file in sources() {
+    // Config providers read the files that placeholders name. Nothing else in `config` may.
+    let is_provider = |file: &Source| file.path.parent().is_some_and(|dir| dir.ends_with("config/providers"));
+    for file in sources().into_iter().filter(|file| !is_provider(file)) {
         for (_, words, why) in FORBIDDEN.iter().filter(|(name, ..)| *name == file.room) {
             for word in words.iter().filter(|word| file.code.contains(**word)) {
                 wrong.push(format!("{}: {} names {word}: {why}", file.path.display(), file.room));

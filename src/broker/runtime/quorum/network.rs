@@ -53,7 +53,7 @@ impl Peers {
         // A pre-vote for epoch 0 changes nothing at the receiver.
         let probe = PeerRequest::PreVote(VoteRequest::new(Vote::new(0, voter.id.get()), None));
         let body = probe.write(&self.cluster_id, voter.id.get(), voter.directory_id).map_err(|e| e.to_string())?;
-        let address = format!("{}:{}", at.host, at.port);
+        let address = logbus_model::address(&at.host, at.port);
         let connection = Connection::open(&address, &self.config).await.map_err(|e| e.to_string())?;
         let answer = connection.exchange_raw(PEER_API_KEY, PEER_API_VERSION, &body, self.config.connect_timeout).await;
         match PeerAnswer::read(answer.map_err(|e| e.to_string())?).map_err(|e| e.to_string())? {
@@ -150,7 +150,9 @@ impl Peer {
             return Ok(connection.clone());
         }
         let address = self
-            .known(|voter| voter.endpoint(&Toward::Controllers.end()).map(|at| format!("{}:{}", at.host, at.port)))
+            .known(|voter| {
+                voter.endpoint(&Toward::Controllers.end()).map(|at| logbus_model::address(&at.host, at.port))
+            })
             .ok_or_else(|| Silence::Unreachable(format!("voter {} has no controller endpoint", self.target)))?;
         let opening = Connection::open(&address, &self.peers.config);
         let connection = tokio::time::timeout(within, opening)

@@ -421,7 +421,7 @@ impl Quorum for RaftQuorum {
         let member = metrics.membership_config.membership().get_node(&leader.get())?;
         let voter = member.voter(leader.get());
         let endpoint = voter.endpoint(listener)?;
-        Some((leader, format!("{}:{}", endpoint.host, endpoint.port)))
+        Some((leader, logbus_model::address(&endpoint.host, endpoint.port)))
     }
 
     fn answer_peer(&self, request: Bytes) -> Pin<Box<dyn Future<Output = Bytes> + Send + '_>> {

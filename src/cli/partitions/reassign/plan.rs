@@ -28,7 +28,7 @@ pub struct Args {
     /// Even out replicas and bytes over all brokers
     #[arg(long, group = "goal")]
     balance: bool,
-    /// With --balance: even out preferred leaders too, by the order of replicas, which copies nothing
+    /// With --balance: also balance preferred leaders. `brokers rebalance --leaders` does only that, without copying data
     #[arg(long, requires = "balance")]
     leaders: bool,
     /// Bring everything onto these brokers, evenly
@@ -70,6 +70,7 @@ impl Args {
                 None => this.planned(&cluster).await,
             }
         })?;
+        carry_out::warn_min_isr(&self.connect, &plan)?;
         let text = format!("{}\n", file::format(&plan.target(), &LogDirs::new()));
         match self.out.as_deref() {
             Some(path) if path == Path::new("-") => say(&text)?,

@@ -102,7 +102,7 @@ impl Follower {
     ) -> Result<(Follower, Channels), QuorumError> {
         let endpoint = |voter: &super::super::Voter| {
             let at = voter.endpoints.first()?;
-            Some((voter.id, format!("{}:{}", at.host, at.port)))
+            Some((voter.id, logbus_model::address(&at.host, at.port)))
         };
         let addresses: BTreeMap<BrokerId, String> = settings.static_voters.iter().filter_map(endpoint).collect();
         let bootstrap: Vec<String> = bootstrap.into_iter().chain(addresses.values().cloned()).collect();
@@ -194,7 +194,7 @@ impl Follower {
         let told = &data.current_leader;
         self.known.send_if_modified(|known| {
             for node in &response.node_endpoints {
-                known.addresses.insert(BrokerId(node.node_id), format!("{}:{}", node.host, node.port));
+                known.addresses.insert(BrokerId(node.node_id), logbus_model::address(&node.host, node.port));
             }
             let epoch = LeaderEpoch(told.leader_epoch);
             if epoch < known.epoch || told.leader_epoch < 0 {
