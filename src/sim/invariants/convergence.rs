@@ -58,6 +58,18 @@ fn heal(world: &mut World) {
 /// Checks what is still promised after an unclean election: all replicas rejoin the ISR in time, with their leader's log.
 pub(in super::super) fn recovers(world: &mut World) {
     heal(world);
+    // The faults may have blocked every write so far, and empty logs would agree trivially.
+    let deadline = world.now + HEALED_WITHIN;
+    while world.oracle.durability.count() == 0 {
+        if world.now >= deadline {
+            return world
+                .oracle
+                .broken("the cluster recovers from an unclean election", "no write succeeds".to_owned());
+        }
+        if !world.run(world.now + 250 * MS) {
+            return;
+        }
+    }
     world.producers.iter_mut().for_each(Producer::stop);
     let deadline = world.now + HEALED_WITHIN;
     while let Some(what) = what_is_open(world).or_else(|| divergence(world)) {
