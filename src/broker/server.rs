@@ -273,6 +273,7 @@ impl Server {
                 .enter(|| Lifecycle::start(settings, controller, metadata, Some(Arc::clone(&broker.replicas))));
             let mut state = lifecycle.state();
             let _ = state.wait_for(|state| *state == BrokerState::Running).await;
+            broker.metadata.wait_unfenced(broker.id).await;
             broker.replicas.started();
             broker.replication.start();
             let news = Arc::clone(&broker.directories);

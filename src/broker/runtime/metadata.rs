@@ -6,7 +6,7 @@ use arc_swap::ArcSwap;
 use parking_lot::Mutex;
 use tokio::sync::{mpsc, watch};
 
-use logbus_model::Offset;
+use logbus_model::{BrokerId, Offset};
 use logbus_state::metadata::{MetadataImage, MetadataUpdate};
 
 /// Steps from image to image, in order, none left out.
@@ -108,6 +108,15 @@ impl MetadataCache {
     /// Waits until this node serves what the image at `offset` makes it serve.
     pub async fn wait_served(&self, offset: Offset) {
         let _ = self.served.subscribe().wait_for(|at| *at >= offset).await;
+    }
+
+    /// Waits until this node has applied the update that unfenced broker `id`, and with it the leaderships it was given.
+    /// The heartbeat response that reports the unfencing can arrive earlier.
+    pub(crate) async fn wait_unfenced(&self, id: BrokerId) {
+        let is_unfenced = |_: &Offset| self.peek().broker(id).is_some_and(|broker| !broker.fenced);
+        let _ = self.published.subscribe().wait_for(is_unfenced).await;
+        let offset = self.peek().offset();
+        self.wait_served(offset).await;
     }
 }
 
