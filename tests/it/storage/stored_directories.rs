@@ -9,6 +9,9 @@
 //!
 //! Format 2 with a snapshot (b0e9de1): `orders` with three records, in a static quorum. Apache Kafka cannot start on it as it is
 //! stored: a metadata transaction follows the snapshot directly, and the snapshot claims `kraft.version` 1.
+//!
+//! Format 3 (made by the broker of 0516c0b): the contents of format 2, with a metadata snapshot in the form that Kafka loads. The
+//! format also adds `logbus-catch-up` and `logbus-truncation-redo`, which a cleanly stopped single node never has.
 
 use std::process::Command;
 
@@ -73,12 +76,14 @@ fn has_all_of_format_2(broker: &str) {
 }
 
 #[test]
-fn a_directory_of_format_2_opens_whole_also_after_a_kill() {
-    let mut broker = opened("format-2.tar.gz", &[]);
-    has_all_of_format_2(&broker.bootstrap());
-    broker.kill();
-    broker.start_again();
-    has_all_of_format_2(&broker.bootstrap());
+fn directories_of_formats_2_and_3_open_whole_also_after_a_kill() {
+    for archive in ["format-2.tar.gz", "format-3.tar.gz"] {
+        let mut broker = opened(archive, &[]);
+        has_all_of_format_2(&broker.bootstrap());
+        broker.kill();
+        broker.start_again();
+        has_all_of_format_2(&broker.bootstrap());
+    }
 }
 
 /// Stops the broker and starts Apache Kafka on a copy of its directory.
