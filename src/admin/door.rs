@@ -257,7 +257,7 @@ impl Guard {
         let (who, word) = (&asker.principal, operation.word().to_lowercase());
         let text = format!(
             "{who} may not {word} the cluster: `{}` allows it",
-            SuggestedCommand::new("acls add --cluster").option("--allow", &who).option("--operation", &word)
+            SuggestedCommand::new("acls add --cluster").option("--allow", who).option("--operation", &word)
         );
         Err(Problem::new(StatusCode::FORBIDDEN, 40301, text))
     }

@@ -108,7 +108,7 @@ mod tests {
                 let is_ready = counter.fetch_add(1, Ordering::Relaxed) >= 5;
                 let error_code = if is_ready { 0 } else { ErrorCode::NotLeaderOrFollower.code() };
                 let partitions = vec![m::ListOffsetsPartitionResponse { error_code, ..Default::default() }];
-                let topics = vec![m::ListOffsetsTopicResponse { name: "t".into(), partitions, ..Default::default() }];
+                let topics = vec![m::ListOffsetsTopicResponse { name: "t".into(), partitions }];
                 asked.answer(&m::ListOffsetsResponse { topics, ..Default::default() })
             }
             _ => None,
