@@ -13,9 +13,9 @@ fn fixture(name: &str) -> String {
 fn settings(key_store: &str, trust_store: &str) -> Properties {
     let mut properties = Properties::default();
     for (store, file) in [("keystore", key_store), ("truststore", trust_store)] {
-        properties.set(&format!("ssl.{store}.location"), &fixture(file));
-        properties.set(&format!("ssl.{store}.type"), if file.ends_with(".pem") { "PEM" } else { "JKS" });
-        properties.set(&format!("ssl.{store}.password"), "changeit");
+        properties.set(format!("ssl.{store}.location"), fixture(file));
+        properties.set(format!("ssl.{store}.type"), if file.ends_with(".pem") { "PEM" } else { "JKS" });
+        properties.set(format!("ssl.{store}.password"), "changeit");
     }
     properties.set("ssl.client.auth", "required");
     properties.set("ssl.principal.mapping.rules", "DEFAULT");
