@@ -5,7 +5,7 @@ pub mod api;
 pub mod format;
 pub mod net;
 #[cfg(test)]
-mod replication_tests;
+mod tests;
 pub mod runtime;
 pub mod server;
 

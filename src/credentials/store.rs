@@ -163,5 +163,4 @@ fn from_pem(text: &str, keys: Keys<'_>) -> Result<Store, PbeError> {
 }
 
 #[cfg(test)]
-#[path = "store_tests.rs"]
 mod tests;

@@ -429,5 +429,4 @@ impl Raft {
 }
 
 #[cfg(test)]
-#[path = "raft/tests.rs"]
 mod tests;

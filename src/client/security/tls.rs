@@ -365,5 +365,4 @@ impl ServerCertVerifier for Checker {
 }
 
 #[cfg(test)]
-#[path = "tls_tests.rs"]
 mod tests;

@@ -267,5 +267,4 @@ const REQUIRES_ISSUER: &str = "The OAuth validator for the broker requires \"sas
     \"sasl.oauthbearer.allow.unverified.issuer\" to true to accept tokens regardless of their issuer.";
 
 #[cfg(test)]
-#[path = "rules_tests.rs"]
 mod tests;

@@ -1,5 +1,7 @@
 //! Any history of keyed records and transactions, compacted at any time, against what a table of the last values says.
 
+mod deletion;
+
 use std::collections::BTreeMap;
 use std::fs;
 use std::path::Path;

@@ -233,5 +233,4 @@ fn best_exchange(draft: &Draft<'_>, full: i32, empty: i32, gap: u64) -> Option<(
 }
 
 #[cfg(test)]
-#[path = "balance_tests.rs"]
 mod tests;

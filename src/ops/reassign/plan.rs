@@ -300,5 +300,4 @@ pub fn replace(layout: &Layout, old: i32, new: i32) -> Result<Plan, PlanError> {
 }
 
 #[cfg(test)]
-#[path = "plan_tests.rs"]
 pub(super) mod tests;

@@ -12,8 +12,6 @@ mod rewrite;
 mod transactions;
 
 #[cfg(test)]
-mod deletion_tests;
-#[cfg(test)]
 mod tests;
 
 pub use keys::KeyOffsets;

@@ -1,7 +1,7 @@
 //! Deleted keys stay deleted, and transactions stay ended, wherever a pass starts or ends.
 
-use super::KeyOffsets;
-use super::tests::{RULES, committed, compact, config, fill, keyed};
+use super::super::KeyOffsets;
+use super::{RULES, committed, compact, config, fill, keyed};
 use crate::tests::{NOW, append, marker, open};
 use crate::{Log, MAX_REPLICA_WAIT_MS};
 use logbus_model::{Offset, ProducerEpoch, ProducerId, Sequence};

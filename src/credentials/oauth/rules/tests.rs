@@ -163,7 +163,7 @@ fn settings_that_would_take_any_token_are_refused_unless_that_is_said() {
 /// What `Assertion` signs with a private key, a broker believes by the public one.
 #[test]
 fn an_assertion_is_a_token_that_its_public_key_confirms() {
-    let rsa = include_str!("../../../tests/fixtures/tls/broker.pem");
+    let rsa = include_str!("../../../../tests/fixtures/tls/broker.pem");
     let (_, der) = crate::pem::blocks(rsa).unwrap().remove(0);
     let public = signature::RsaKeyPair::from_pkcs8(&der).unwrap();
     let public = signature::RsaPublicKeyComponents::<Vec<u8>>::from(public.public());
@@ -207,7 +207,7 @@ fn an_assertion_is_a_token_that_its_public_key_confirms() {
         since_seconds: 0,
         has_id: false,
     };
-    let encrypted = include_str!("../../../tests/fixtures/tls/client.pem");
+    let encrypted = include_str!("../../../../tests/fixtures/tls/client.pem");
     for (key, passphrase, said) in [
         ("no key", None, "no private key in PEM"),
         (ec.as_str(), None, "no RSA key"),

@@ -50,6 +50,6 @@ pub use topics::{create_topics, delete_topics};
 pub use users::alter_scram_credentials;
 
 #[cfg(test)]
-mod elr_tests;
-#[cfg(test)]
 mod testing;
+#[cfg(test)]
+mod tests;

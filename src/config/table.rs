@@ -173,7 +173,7 @@ mod tests {
     /// `tests/golden/kafka-settings.tsv` is the table of Apache Kafka 4.4.0, read out of its `ConfigDef`s.
     #[test]
     fn kafkas_settings_have_kafkas_types_defaults_ranges_and_update_modes() {
-        let golden = include_str!("../../../tests/golden/kafka-settings.tsv");
+        let golden = include_str!("../../tests/golden/kafka-settings.tsv");
         let mut ours_unseen: HashSet<(&str, &str)> =
             SCOPES.iter().flat_map(|&(scope, label)| all(scope).map(move |s| (label, s.name))).collect();
         for line in golden.lines().skip(1) {

@@ -5,7 +5,6 @@ mod cluster_commands;
 mod dynamic_quorum;
 mod failover;
 mod no_controller;
-#[path = "../../sim/mod.rs"]
 mod sim;
 mod slow_disk;
 mod throttle;
