@@ -1,4 +1,4 @@
-//! Who may do what: entries of access control lists as the metadata has them, and what they come to.
+//! ACL authorization, based on the ACL records in the cluster metadata.
 
 mod by_name;
 mod filter;
@@ -11,7 +11,7 @@ pub use hosts::{Hosts, address_text, check_host};
 pub use policy::{AccessPolicy, OPEN_WITHOUT_ENTRIES, STANDARD_AUTHORIZER, SUPER_USERS};
 pub use rules::{AccessRules, Verdict, Whose};
 
-/// The one resource of the kind cluster (`Resource.CLUSTER_NAME`).
+/// Name of the only cluster resource (`Resource.CLUSTER_NAME`).
 pub const CLUSTER: &str = "kafka-cluster";
-/// A literal name that stands for all.
+/// Literal resource name that matches every resource.
 pub const WILDCARD: &str = "*";

@@ -1,6 +1,8 @@
-//! The controller's decisions. Each takes the newest image (with everything proposed so far), a request, and what it may
-//! not find out by itself (ids, seeds, times, configuration rules), and gives records to write and an answer to hold back
-//! until they are committed. Nothing here writes: applying the records is the only way the state moves.
+//! Controller logic as pure functions.
+//!
+//! Each function takes the latest metadata image (including uncommitted records), a request, and any external inputs
+//! (IDs, seeds, time, config rules). It returns the records to append and a response to send once they are committed.
+//! Nothing here writes: state changes only when the records are applied.
 
 mod absence;
 mod acls;

@@ -1,8 +1,8 @@
-//! The contract between a coordinator's machine and what runs it on the partitions of an internal topic.
+//! Interface between a coordinator's state machine and the runtime that runs it on the partitions of an internal topic.
 //!
-//! A [`Machine`] keeps the state of one partition. It takes commands and the time, and gives back records to write and
-//! replies to hold until those records are committed. What the log can rebuild changes in [`Machine::apply`] only, so that
-//! a machine that replays the log knows what the one before it knew.
+//! A [`Machine`] holds the state of one partition. It takes commands and the current time, and returns records to
+//! append and replies to send once those records are committed. Persistent state changes only in [`Machine::apply`], so
+//! replaying the log rebuilds the previous coordinator's state.
 
 mod outcome;
 mod timers;
@@ -14,61 +14,62 @@ use logbus_model::{ErrorCode, ProducerId};
 pub use outcome::{Outcome, Replies, Reply, Token};
 pub use timers::{Due, Lease, Millis, Now, Timers};
 
-/// What the engine is given by a machine `M`.
+/// The [`Outcome`] type of state machine `M`.
 pub type OutcomeOf<M> = Outcome<<M as Machine>::Record, <M as Machine>::Answer>;
 
-/// The state of one partition of an internal topic, and the rules that move it.
+/// State machine for one partition of an internal topic.
 ///
-/// Life: [`new`](Machine::new), [`apply`](Machine::apply) for every record of the log, [`loaded`](Machine::loaded); then
-/// commands and ticks. Records of an [`Outcome`] come back through `apply` once they are committed, or through
-/// [`write_failed`](Machine::write_failed). When the partition's leadership is lost, [`unload`](Machine::unload) ends it.
+/// Lifecycle: [`new`](Machine::new), [`apply`](Machine::apply) for every record in the log,
+/// [`loaded`](Machine::loaded), then commands and ticks. The records of an [`Outcome`] come back through `apply` once
+/// committed, or through [`write_failed`](Machine::write_failed). [`unload`](Machine::unload) is called when the broker
+/// loses leadership of the partition.
 pub trait Machine: Sized + Send + 'static {
-    /// The settings that it obeys.
+    /// Coordinator config.
     type Config: Send + Sync + 'static;
-    /// What is asked of it.
+    /// Request type.
     type Command: Send;
-    /// What whoever asked is told.
+    /// Response type.
     type Answer: Send + 'static;
-    /// What it persists, free of its encoding.
+    /// Persisted record type, in decoded form.
     type Record: Send + 'static;
 
-    /// An empty machine, ready to be loaded.
+    /// Creates an empty state machine, ready for loading.
     fn new(config: Arc<Self::Config>) -> Self;
 
-    /// Obeys new settings from the next command on.
+    /// Replaces the config, effective from the next command.
     fn configure(&mut self, config: Arc<Self::Config>);
 
-    /// Takes a committed record, from the log while loading or as the end of a write. Gives the replies that waited for just
-    /// this record.
+    /// Applies a committed record, during loading or after a write. Returns the replies that were waiting for this
+    /// record.
     fn apply(&mut self, record: Self::Record, now: Now) -> Replies<Self::Answer>;
 
-    /// Takes a record that a producer wrote in a transaction: it counts once that is committed. A machine whose records are
-    /// never part of one takes it as any other.
+    /// Applies a transactional record, which takes effect when its transaction commits. The default treats it as an
+    /// ordinary record, for state machines that never get transactional records.
     fn apply_in_transaction(&mut self, _producer: ProducerId, record: Self::Record, now: Now) -> Replies<Self::Answer> {
         self.apply(record, now)
     }
 
-    /// Takes the end of what a producer wrote in a transaction.
+    /// Applies a producer's commit or abort marker.
     fn end_transaction(&mut self, _producer: ProducerId, _is_committed: bool, _now: Now) -> Replies<Self::Answer> {
         Replies::new()
     }
 
-    /// Ends the loading: time counts from now on.
+    /// Completes loading and starts the timers.
     fn loaded(&mut self, now: Now) -> OutcomeOf<Self>;
 
-    /// Whether a command may be turned away while too many writes wait, as its sender comes again.
+    /// Returns whether the client retries this command, so that it may be rejected while too many writes are pending.
     fn can_come_again(command: &Self::Command) -> bool;
 
     /// Handles a request.
     fn handle(&mut self, to: Token, command: Self::Command, now: Now) -> OutcomeOf<Self>;
 
-    /// When [`tick`](Machine::tick) has something to do; perhaps a little early, never late.
+    /// Returns when [`tick`](Machine::tick) should run next. The time may be slightly early, but never late.
     fn next_deadline(&self) -> Option<Millis>;
 
-    /// Does what is due. Each deadline has an outcome of its own, so that a failed write is its alone.
+    /// Handles expired deadlines. Each gets its own outcome, so that a failed write affects only that one.
     fn tick(&mut self, now: Now) -> Vec<OutcomeOf<Self>>;
 
-    /// The records of an outcome could not be written: nothing of them happened, and whoever waited learns it.
+    /// Handles records that could not be written. They have no effect, and the waiting requests fail.
     fn write_failed(
         &mut self,
         records: Vec<Self::Record>,
@@ -83,6 +84,6 @@ pub trait Machine: Sized + Send + 'static {
         Outcome::default()
     }
 
-    /// Ends the machine: every parked request is told to look for another coordinator.
+    /// Unloads the state machine and fails every parked request, so that clients find the new coordinator.
     fn unload(self) -> Vec<Reply<Self::Answer>>;
 }

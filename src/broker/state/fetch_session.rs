@@ -1,9 +1,10 @@
-//! Fetch sessions (KIP-227): what a consumer asked for last time, so that the next request and answer carry only
-//! changes. A cache of bounded size; no clock inside.
+//! Incremental fetch sessions (KIP-227). A session caches a client's fetch state, so that later requests and responses
+//! carry only changes. The cache is bounded, and the caller supplies the time.
 //!
-//! A follower's session has thousands of partitions, of which few change between two fetches. So its fetches look only at
-//! those that were named, that changed, or that had something to say last time; at all of them every
-//! [`look_at_all_ms`], since that is also how a leader learns that a follower of an idle partition is alive.
+//! A follower's session can have thousands of partitions, of which few change between fetches. A follower fetch
+//! therefore reads only the partitions that it lists, that changed, or that returned data last time. It scans all of
+//! them every [`full_scan_interval_ms`], which is also how the leader learns that the follower of an idle partition is
+//! alive.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -12,11 +13,11 @@ use foldhash::fast::RandomState;
 
 use logbus_model::{ErrorCode, TimestampMs, Uuid};
 
-/// How often, at least, a follower's fetch looks at all partitions of its session.
+/// Maximum interval between full scans of a follower's session.
 const LOOK_AT_ALL_MS: i64 = 500;
 
-/// How often a follower's fetch looks at all partitions: so that a follower that waits `fetch_wait_ms` at an idle leader is
-/// noticed within half of what is left of `lag_max_ms` (`replica.lag.time.max.ms`).
+/// Returns the interval between full scans of a follower's session. A follower that waits `fetch_wait_ms` on an idle
+/// leader is then seen within half of the remaining `lag_max_ms` (`replica.lag.time.max.ms`).
 pub const fn look_at_all_ms(lag_max_ms: i64, fetch_wait_ms: i64) -> i64 {
     match (lag_max_ms - fetch_wait_ms) / 2 {
         ms @ 0..LOOK_AT_ALL_MS => ms,
@@ -25,44 +26,44 @@ pub const fn look_at_all_ms(lag_max_ms: i64, fetch_wait_ms: i64) -> i64 {
     }
 }
 
-/// A partition as a fetch names it: by id (v13 and newer) or by name.
+/// A partition in a fetch request, identified by topic ID (v13 and later) or by topic name.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub struct FetchKey {
-    /// The topic's id; zero when the client used a name.
+    /// Topic ID, or zero if the client sent a name.
     pub topic_id: Uuid,
-    /// The topic's name; empty when the client used an id. Shared by a topic's partitions.
+    /// Topic name, or empty if the client sent an ID. Shared by the topic's partitions.
     pub topic: Arc<str>,
-    /// The partition.
+    /// Partition index.
     pub partition: i32,
 }
 
-/// What the client wants of a partition.
+/// The client's fetch parameters for one partition.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct FetchWant {
     /// The leader epoch the client knows, or -1.
     pub current_leader_epoch: i32,
-    /// Where to read from.
+    /// Offset to read from.
     pub fetch_offset: i64,
     /// Epoch of the last record the client has (KIP-595), or -1.
     pub last_fetched_epoch: i32,
-    /// The follower's log start, or -1.
+    /// The follower's log start offset, or -1.
     pub log_start_offset: i64,
-    /// Bytes at most.
+    /// Maximum number of bytes to return.
     pub max_bytes: i32,
 }
 
-/// What an answer says of a partition.
+/// Partition fields of a fetch response that a session tracks.
 #[derive(Clone, Copy, Debug)]
 pub struct Says {
-    /// Its error.
+    /// Error code.
     pub error: ErrorCode,
-    /// Its high watermark.
+    /// High watermark.
     pub high_watermark: i64,
-    /// Its log start.
+    /// Log start offset.
     pub log_start: i64,
 }
 
-/// What the client was last told of a partition.
+/// Partition state last sent to the client.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 struct Told {
     high_watermark: i64,
@@ -70,17 +71,17 @@ struct Told {
     error: bool,
 }
 
-/// Why a partition will be looked at by the next fetch, and in which place.
+/// Reason why the next fetch reads a partition, which also sets the read order.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 enum Due {
-    /// For no reason of its own.
+    /// Read only in a full scan.
     #[default]
     Not,
-    /// First: there were records for it, and no room.
+    /// Read first: it had records that did not fit in the response.
     Starved,
-    /// It was named, or it changed.
+    /// The request listed it, or it changed.
     Touched,
-    /// Last: it had something to say, and may have more.
+    /// Read last: it returned data and may have more.
     Served,
 }
 
@@ -90,11 +91,11 @@ struct Cached {
     want: FetchWant,
     told: Option<Told>,
     due: Due,
-    /// Not looked at since it came.
+    /// Whether the partition has not been read since it was added.
     is_new: bool,
 }
 
-/// One session. What its partitions are found by is looked at only where a request names one.
+/// One fetch session. The key index is used only for partitions that a request lists.
 #[derive(Clone, Debug)]
 struct Session<A> {
     epoch: i32,
@@ -102,7 +103,7 @@ struct Session<A> {
     slots: Vec<Option<Cached>>,
     free: Vec<usize>,
     found: HashMap<FetchKey, usize, RandomState>,
-    /// Slots of which [`Due`] says the same, in the order to read them.
+    /// Slots by [`ReadPriority`], in read order.
     starved: Vec<usize>,
     touched: Vec<usize>,
     served: Vec<usize>,
@@ -112,19 +113,19 @@ struct Session<A> {
     attached: A,
 }
 
-/// How a request stands to its session.
+/// How a request relates to a fetch session.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum FetchMode {
-    /// No session: everything is asked and answered in full.
+    /// No session: full request and full response.
     Sessionless,
-    /// The first answer of a new session: in full.
+    /// First fetch of a new session: full response.
     Full(i32),
-    /// A later one: only what changed.
+    /// Later fetch of a session: changes only.
     Incremental(i32),
 }
 
 impl FetchMode {
-    /// The id that the answer carries.
+    /// Returns the session ID for the response.
     pub const fn session_id(self) -> i32 {
         match self {
             FetchMode::Sessionless => 0,
@@ -133,20 +134,22 @@ impl FetchMode {
     }
 }
 
-/// A request's part in sessions.
+/// Session-related fields of a fetch request.
 #[derive(Debug)]
 pub struct SessionRequest<'a> {
     /// `session_id` of the request.
     pub id: i32,
-    /// `session_epoch` of the request: -1 none or close, 0 new, above 0 incremental.
+    /// `session_epoch` of the request: -1 for no session or to close one, 0 to create one, positive for an incremental
+    /// fetch.
     pub epoch: i32,
-    /// Partitions named by the request, in order.
+    /// Partitions listed in the request, in order.
     pub wants: &'a [(FetchKey, FetchWant)],
-    /// Partitions to drop.
+    /// Partitions to remove from the session.
     pub forgotten: &'a [FetchKey],
-    /// Whether the request names topics by id.
+    /// Whether the request uses topic IDs.
     pub by_id: bool,
-    /// Whether it is a follower's: consumers make place for it, and it for none of them.
+    /// Whether the request is from a follower. Follower sessions can evict active consumer sessions, but not the
+    /// reverse.
     pub privileged: bool,
     /// Slots of the session that changed since its last fetch.
     pub changed: &'a [usize],
@@ -155,74 +158,74 @@ pub struct SessionRequest<'a> {
 /// A partition to read for a request.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Planned {
-    /// Which.
+    /// Topic and partition.
     pub key: FetchKey,
-    /// What is wanted of it.
+    /// Fetch parameters.
     pub want: FetchWant,
-    /// Its place in the session.
+    /// Slot in the session.
     pub slot: usize,
-    /// The high watermark that the session's owner was last told; `None` if that was none, or an error.
+    /// High watermark last sent to the client. `None` if nothing was sent yet, or the last response was an error.
     pub told: Option<i64>,
-    /// Whether what the broker keeps for the slot should be made anew: the partition is new here, or all are looked at.
+    /// Whether the broker should rebuild its cached state for the slot, because the partition is new or this is a full
+    /// scan.
     pub is_fresh: bool,
 }
 
-/// How a partition came out of a fetch.
+/// Result of reading one partition in a fetch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Looked {
-    /// There is nothing for the client until something changes.
+    /// Nothing to return until the partition changes.
     Quiet,
-    /// There were records for it, and no room.
+    /// It had records that did not fit in the response.
     Starved,
-    /// It had records or an error.
+    /// It returned records or an error.
     Served,
 }
 
-/// The partitions to read for a request, in the order to read them.
+/// The partitions to read for a request, in read order.
 pub type Plan = (FetchMode, Vec<Planned>);
 
-/// All sessions of a broker, and with each what the broker attaches to it.
+/// A broker's fetch session cache. `A` is per-session state that the broker attaches.
 #[derive(Debug)]
 pub struct FetchSessions<A = ()> {
     sessions: HashMap<i32, Session<A>>,
     capacity: usize,
     evict_after_ms: i64,
     look_at_all_ms: i64,
-    /// Up to then no session was unused for so long that it makes place for a consumer's.
+    /// Time until which no session can be idle long enough for a consumer to evict it.
     none_stale_until: TimestampMs,
 }
 
 impl<A: Default> FetchSessions<A> {
-    /// Room for `capacity` sessions (`max.incremental.fetch.session.cache.slots`); one unused for `evict_after_ms`
-    /// makes place for another.
-    /// Followers' sessions are gone through as a whole every `look_at_all_ms`, which [`look_at_all_ms`] gives.
+    /// Creates a cache for `capacity` sessions (`max.incremental.fetch.session.cache.slots`). A session idle for
+    /// `evict_after_ms` can be evicted. The last argument is the interval from [`full_scan_interval_ms`].
     pub fn new(capacity: usize, evict_after_ms: i64, look_at_all_ms: i64) -> FetchSessions<A> {
         let none_stale_until = TimestampMs::NONE;
         FetchSessions { sessions: HashMap::new(), capacity, evict_after_ms, look_at_all_ms, none_stale_until }
     }
 
-    /// What is attached to a session, if there is one of that id.
+    /// Returns the state attached to a session, if the session exists.
     pub fn attached(&self, id: i32) -> Option<&A> {
         self.sessions.get(&id).map(|session| &session.attached)
     }
 
-    /// Number of sessions.
+    /// Returns the number of sessions.
     pub fn len(&self) -> usize {
         self.sessions.len()
     }
 
-    /// Whether there is none.
+    /// Returns whether there are no sessions.
     pub fn is_empty(&self) -> bool {
         self.sessions.is_empty()
     }
 
-    /// Works out what a request reads. `fresh_id` is a random positive number for a new session.
+    /// Determines which partitions a request reads. `fresh_id` is a random positive ID for a new session.
     ///
     /// # Errors
     /// FETCH_SESSION_ID_NOT_FOUND, INVALID_FETCH_SESSION_EPOCH or FETCH_SESSION_TOPIC_ID_ERROR.
     pub fn plan(&mut self, request: &SessionRequest<'_>, fresh_id: i32, now: TimestampMs) -> Result<Plan, ErrorCode> {
         if request.epoch <= 0 {
-            // Epoch 0 or -1 ends the session it names, if any.
+            // Epoch 0 or -1 closes the given session, if it exists.
             self.sessions.remove(&request.id);
             if request.epoch < 0
                 || request.wants.is_empty()
@@ -245,7 +248,7 @@ impl<A: Default> FetchSessions<A> {
             return Ok((FetchMode::Full(fresh_id), plan));
         }
         let session = self.sessions.get_mut(&request.id).ok_or(ErrorCode::FetchSessionIdNotFound)?;
-        // Before anything is refused: who told of the changes does not tell twice.
+        // Record the changes before validating, because the caller reports them only once.
         request.changed.iter().for_each(|slot| session.touch(*slot));
         if session.epoch != request.epoch {
             return Err(ErrorCode::InvalidFetchSessionEpoch);
@@ -259,37 +262,38 @@ impl<A: Default> FetchSessions<A> {
         Ok((FetchMode::Incremental(request.id), session.plan(now, self.look_at_all_ms)))
     }
 
-    /// The partitions behind slots that changed while a fetch waited.
+    /// Returns the partitions for slots that changed while a fetch was waiting.
     pub fn look(&mut self, mode: FetchMode, changed: &[usize]) -> Vec<Planned> {
         let Some(session) = self.sessions.get_mut(&mode.session_id()) else { return Vec::new() };
         changed.iter().for_each(|slot| session.touch(*slot));
         changed.iter().filter_map(|slot| session.planned(*slot, false)).collect()
     }
 
-    /// Whether an answer must mention a partition, and notes what it says. `has_news` is for records, a diverging
-    /// epoch or a preferred replica.
+    /// Returns whether the response must include a partition, and caches the state sent
+    /// (`CachedPartition.maybeUpdateResponseData`). `has_data` is set for records, a diverging epoch or a preferred
+    /// read replica.
     pub fn tell(&mut self, mode: FetchMode, planned: (usize, &FetchKey), has_news: bool, says: Says) -> bool {
         let (FetchMode::Full(id) | FetchMode::Incremental(id)) = mode else { return true };
         let (slot, key) = planned;
         let cached = self.sessions.get_mut(&id).and_then(|session| session.slots.get_mut(slot)?.as_mut());
-        // A session may have gone on while its last answer was on its way.
+        // The session may have advanced while its previous response was in flight.
         let Some(cached) = cached.filter(|cached| cached.key == *key) else { return true };
         let now = Told { high_watermark: says.high_watermark, log_start: says.log_start, error: !says.error.is_ok() };
         let changed = cached.told != Some(now);
-        // An error is repeated until it is gone, and what comes after it is news.
+        // An error is repeated until it clears, and the first result after it counts as a change.
         cached.told = if now.error { None } else { Some(now) };
-        // It may not have been there: what is kept of it is made anew when it is looked at again.
+        // The partition may not have existed, so rebuild its cached state on the next read.
         cached.is_new |= now.error;
         matches!(mode, FetchMode::Full(_)) || has_news || changed
     }
 
-    /// Ends a session of which its client never learns.
+    /// Removes a session whose ID never reached the client.
     pub fn end(&mut self, id: i32) {
         self.sessions.remove(&id);
     }
 
-    /// Takes how the partitions of an answer came out, in the order of the plan: none starves, as those that found no
-    /// room are first the next time, and those that were served last.
+    /// Records the read outcomes of a response, in plan order. To prevent starvation, partitions that did not fit are
+    /// read first next time, and those that returned data last.
     pub fn settle(&mut self, mode: FetchMode, looked: impl IntoIterator<Item = (usize, Looked)>) {
         let (FetchMode::Full(id) | FetchMode::Incremental(id)) = mode else { return };
         if let Some(session) = self.sessions.get_mut(&id) {
@@ -297,19 +301,19 @@ impl<A: Default> FetchSessions<A> {
         }
     }
 
-    /// Makes place for one more session (`FetchSessionCacheShard.tryEvict`): that of one that was not used for long, or,
-    /// for a follower, of the consumer that was not used the longest.
+    /// Ensures capacity for one more session (`FetchSessionCacheShard.tryEvict`). Evicts a stale session or, for a
+    /// follower, the least recently used consumer session.
     fn make_room(&mut self, privileged: bool, now: TimestampMs) -> bool {
         if self.sessions.len() < self.capacity {
             return true;
         }
-        // Consumers that found no place ask again with every fetch: they may not go through all sessions each time.
+        // Consumers without a session retry on every fetch, so avoid scanning all sessions each time.
         if !privileged && now <= self.none_stale_until {
             return false;
         }
         let oldest = |consumers_only: bool| {
-            let all = self.sessions.iter().filter(|(_, session)| !(consumers_only && session.privileged));
-            all.min_by_key(|(_, session)| session.last_used).map(|(id, session)| (*id, session.last_used))
+            let candidates = self.sessions.iter().filter(|(_, session)| !(consumers_only && session.privileged));
+            candidates.min_by_key(|(_, session)| session.last_used).map(|(id, session)| (*id, session.last_used))
         };
         let unused_longest = oldest(false);
         let stale = unused_longest.filter(|(_, used)| now - *used > self.evict_after_ms);
@@ -347,7 +351,7 @@ impl<A: Default> Session<A> {
             }
         }
         if !request.forgotten.is_empty() {
-            // Before their places are given to others.
+            // Remove them before their slots are reused.
             for due in [&mut self.starved, &mut self.touched, &mut self.served] {
                 due.retain(|slot| self.slots[*slot].is_some());
             }

@@ -1,95 +1,95 @@
-//! Group commit: which appends wait for a sync of their log, which sync covers whom, and how far the leader's own log
-//! counts meanwhile (`flush.messages`). No log, lock or thread in here.
+//! Group commit for `flush.messages`: tracks which appends wait for an fsync, which sync covers them, and how far the
+//! leader's log counts towards the high watermark meanwhile. This module does no I/O or locking.
 //!
-//! A log is synced by one at a time. The appends that stood in the log when a sync began are covered by it; those that
-//! come while it runs wait for the next one, which takes them all together.
+//! A log has at most one sync in progress. It covers the appends made before it began. Later appends wait for the next
+//! sync, which covers them all.
 //!
-//! Who was answered sends again, mostly at once. The next sync waits for that, for as long as the last one took at most: without
-//! it one half of the producers would always wait for the sync of the other half.
+//! An acknowledged producer usually sends again immediately, so the next sync lingers for those appends, at most as
+//! long as the last sync took. Otherwise half of the producers would always wait for the other half's sync.
 
 use std::time::{Duration, Instant};
 
 use logbus_model::Offset;
 
-/// No sync waits longer, also where the disk hung for once.
+/// Maximum linger time, even after a disk stall.
 const GATHERING_AT_MOST: Duration = Duration::from_millis(20);
-/// After a wait in which more than a quarter of them did not come, so many syncs wait for nobody.
+/// Number of syncs that skip lingering after more than a quarter of the expected appends failed to arrive.
 const SYNCS_WITHOUT_GATHERING: u8 = 32;
 
-/// Appends without a gap between the first and the last that waits.
+/// Contiguous offset range from the first to the last waiting append.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 struct Span {
     first: Offset,
     end: Offset,
-    /// Bytes that readers get to see with it.
+    /// Bytes that become visible to consumers when the range is synced.
     bytes: usize,
-    /// Appends that wait.
+    /// Number of waiting appends.
     appends: u32,
 }
 
 /// An append that was just made.
 #[derive(Clone, Copy, Debug)]
 pub struct Append {
-    /// Offset of its first record.
+    /// Offset of the first record.
     pub first: Offset,
-    /// Offset after its last.
+    /// Offset after the last record.
     pub end: Offset,
-    /// Its size.
+    /// Size in bytes.
     pub bytes: usize,
 }
 
-/// What a finished sync made of the appends it covered.
+/// The appends that a completed sync made durable.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Covered {
-    /// Every append that ends here or below is durable; `None` when none waited.
+    /// Every append that ends at or below this offset is durable. `None` if no append was waiting.
     pub up_to: Option<Offset>,
-    /// Bytes that were held back from readers by it.
+    /// Bytes that become visible to consumers.
     pub bytes: usize,
-    /// More came meanwhile: the log must be handed to the flusher again. Said once.
+    /// Whether more appends arrived during the sync, so the log must be queued for the flusher again. Reported once.
     pub again: bool,
 }
 
-/// The appends of one partition that are not acknowledged before they are durable. One pointer until the partition is
-/// first synced: most partitions of a large broker never are.
+/// The appends of one partition that are acknowledged only once durable. It is a single null pointer until the first
+/// sync, because most partitions of a large broker are never synced this way.
 #[derive(Clone, Debug, Default)]
 pub struct GroupCommit(Option<Box<Commits>>);
 
 #[derive(Clone, Debug, Default)]
 struct Commits {
-    /// No sync covers these yet.
+    /// Appends that no sync covers yet.
     waiting: Option<Span>,
-    /// The sync that is under way covers these.
+    /// Appends covered by the sync in progress.
     syncing: Option<Span>,
-    /// A flusher knows of `waiting`, or a sync is under way whose end will tell.
+    /// Whether a flusher was notified of `waiting`, or a running sync will report it on completion.
     announced: bool,
-    /// End of the last append that asked for a sync: `flush.messages` counts on from there.
+    /// End offset of the last append that requested a sync. `flush.messages` counts from here.
     asked: Offset,
     gathering: Gathering,
 }
 
-/// Whom the next sync waits for.
+/// State for delaying the next sync until the expected appends arrive.
 #[derive(Clone, Copy, Debug, Default)]
 struct Gathering {
-    /// When the last sync began.
+    /// Start time of the last sync.
     begun: Option<Instant>,
-    /// When the wait ends at the latest.
+    /// Linger deadline.
     until: Option<Instant>,
-    /// Appends that the last sync covered, and those that came while it ran.
+    /// Number of appends that the last sync covered, plus those that arrived during it.
     expected: u32,
-    /// Whether a flusher waits for them.
+    /// Whether a flusher is lingering.
     is_under_way: bool,
-    /// Syncs that wait for nobody.
+    /// Number of syncs that will skip lingering.
     pause: u8,
 }
 
-/// Whom an append has to be told to.
+/// The notification that an append requires.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Announcement {
-    /// Nobody, or somebody who knows already.
+    /// None is needed, or it was already sent.
     Nobody,
-    /// A flusher, which is to take the log.
+    /// Queue the log for a flusher.
     Flusher,
-    /// The flusher that waits for the last of the appends that its sync is to cover.
+    /// Wake the lingering flusher, because the last expected append has arrived.
     Gathered,
 }
 
@@ -98,15 +98,15 @@ impl GroupCommit {
         self.0.get_or_insert_default()
     }
 
-    /// How much of the leader's own log counts towards the high watermark: nothing from the first append on that is
-    /// not durable though it has to be.
+    /// Returns the offset up to which the leader's log counts towards the high watermark. It stops at the first append
+    /// that must be durable and is not yet.
     pub fn counted_end(&self, log_end: Offset) -> Offset {
         let first = self.0.as_ref().and_then(|commits| commits.syncing.or(commits.waiting));
         first.map_or(log_end, |span| span.first.min(log_end))
     }
 
-    /// Notes an append under `flush.messages`: a sync is due once `every` messages stand behind the last one, counted
-    /// from `durable`, or from where one was asked for. Whether the append's answer must wait for a sync.
+    /// Records an append and returns whether its response must wait for a sync. A sync is due after `every`
+    /// (`flush.messages`) messages, counted from `durable` or from the last sync request, whichever is later.
     pub fn appended(&mut self, append: Append, durable: Offset, every: Option<u64>) -> bool {
         if let Some(every) = every {
             let commits = self.made();
@@ -121,7 +121,7 @@ impl GroupCommit {
                 return true;
             }
         }
-        // It waits for nothing itself, but readers get it only after those that stand before it and do.
+        // This append needs no sync, but it becomes visible only after the earlier appends that do.
         if let Some(commits) = &mut self.0
             && let Some(span) = commits.waiting.as_mut().or(commits.syncing.as_mut())
         {
@@ -130,14 +130,14 @@ impl GroupCommit {
         false
     }
 
-    /// Whether records that stand in the log already (a producer that tries again) are still waiting for a sync.
+    /// Returns whether records already in the log are still waiting for a sync. Used for producer retries.
     pub fn is_waiting(&self, first: Offset, end: Offset) -> bool {
         let spans = self.0.iter().flat_map(|commits| [commits.waiting, commits.syncing]);
         spans.flatten().any(|span| span.first < end && first < span.end)
     }
 
-    /// Whom the last append is to be told to. The log is handed to a flusher once; the sync under way or announced takes
-    /// the rest.
+    /// Returns the notification needed for the last append. A log is queued for a flusher once, and the running or
+    /// queued sync handles later appends.
     pub fn announce(&mut self) -> Announcement {
         let Some(commits) = &mut self.0 else { return Announcement::Nobody };
         if commits.gathering.is_under_way && commits.lacking() == 0 {
@@ -150,7 +150,7 @@ impl GroupCommit {
         Announcement::Nobody
     }
 
-    /// Until when the next sync should wait for more appends; `None` when it should begin.
+    /// Returns the time until which the next sync should linger for more appends, or `None` if it should start.
     pub fn gathers(&mut self, now: Instant) -> Option<Instant> {
         let commits = self.made();
         let lacking = commits.lacking();
@@ -167,7 +167,7 @@ impl GroupCommit {
         waits
     }
 
-    /// A sync begins: what stands in the log now is covered by it.
+    /// Starts a sync, which covers everything now in the log.
     pub fn sync_begins(&mut self, now: Instant) {
         let commits = self.made();
         commits.syncing = commits.waiting.take();
@@ -175,8 +175,8 @@ impl GroupCommit {
         commits.gathering.begun = Some(now);
     }
 
-    /// The sync succeeded. After a failed one nothing is ever called again, so that what it should have covered stays
-    /// invisible and unanswered.
+    /// Completes a successful sync. After a failed sync no method is called again, so its appends stay invisible and
+    /// unacknowledged.
     pub fn sync_succeeded(&mut self, now: Instant) -> Covered {
         let commits = self.made();
         let covered = commits.syncing.take();
@@ -189,7 +189,7 @@ impl GroupCommit {
         }
     }
 
-    /// The log was cut: records at or above `end` are gone, and what is written there next is not what was synced.
+    /// Handles a truncation to `end`. Records written at or above it later are not covered by an earlier sync.
     pub fn truncated(&mut self, end: Offset) {
         let Some(commits) = &mut self.0 else { return };
         commits.asked = commits.asked.min(end);
@@ -200,7 +200,7 @@ impl GroupCommit {
 }
 
 impl Commits {
-    /// How many of the appends that the next sync should cover have not come.
+    /// Returns the number of expected appends that have not arrived yet.
     fn lacking(&self) -> u32 {
         self.waiting.map_or(0, |span| self.gathering.expected.saturating_sub(span.appends))
     }
@@ -233,28 +233,28 @@ mod tests {
     }
 
     #[test]
-    fn a_sync_covers_what_stood_in_the_log_when_it_began() {
+    fn sync_covers_appends_made_before_it_began() {
         let mut commits = GroupCommit::default();
         assert!(commits.appended(append(0, 1), Offset(0), EACH));
         assert!(commits.appended(append(1, 3), Offset(0), EACH));
         commits.sync_begins(now());
-        assert!(commits.appended(append(3, 4), Offset(0), EACH), "it came too late for the sync under way");
+        assert!(commits.appended(append(3, 4), Offset(0), EACH), "appended after the sync began");
         assert_eq!(commits.sync_succeeded(now()), covered(3, 30, true));
         commits.sync_begins(now());
         assert_eq!(commits.sync_succeeded(now()), covered(4, 10, false));
     }
 
     #[test]
-    fn a_log_is_handed_to_a_flusher_once_however_many_wait() {
+    fn flusher_is_notified_once() {
         let mut commits = GroupCommit::default();
-        assert_eq!(commits.announce(), Announcement::Nobody, "nobody waits");
+        assert_eq!(commits.announce(), Announcement::Nobody, "no append is waiting");
         commits.appended(append(0, 1), Offset(0), EACH);
         assert_eq!(commits.announce(), Announcement::Flusher);
         commits.appended(append(1, 2), Offset(0), EACH);
-        assert_eq!(commits.announce(), Announcement::Nobody, "a flusher knows");
+        assert_eq!(commits.announce(), Announcement::Nobody, "the flusher was already notified");
         commits.sync_begins(now());
         commits.appended(append(2, 3), Offset(0), EACH);
-        assert_eq!(commits.announce(), Announcement::Nobody, "the sync under way tells at its end");
+        assert_eq!(commits.announce(), Announcement::Nobody, "the running sync reports it on completion");
         assert!(commits.sync_succeeded(now()).again);
         assert_eq!(commits.announce(), Announcement::Nobody);
         commits.sync_begins(now());
@@ -264,7 +264,7 @@ mod tests {
     }
 
     #[test]
-    fn readers_see_nothing_before_it_is_durable() {
+    fn appends_are_invisible_until_durable() {
         let mut commits = GroupCommit::default();
         assert_eq!(commits.counted_end(Offset(5)), Offset(5));
         commits.appended(append(5, 7), Offset(5), EACH);
@@ -280,13 +280,13 @@ mod tests {
     }
 
     #[test]
-    fn after_a_failed_sync_its_appends_stay_unseen() {
+    fn appends_stay_invisible_after_a_failed_sync() {
         let mut commits = GroupCommit::default();
         commits.appended(append(0, 2), Offset(0), EACH);
         commits.sync_begins(now());
         assert_eq!(commits.announce(), Announcement::Nobody);
         assert_eq!(commits.counted_end(Offset(2)), Offset(0));
-        assert!(commits.is_waiting(Offset(0), Offset(2)), "a producer that tries again gets no success either");
+        assert!(commits.is_waiting(Offset(0), Offset(2)), "a retry is not acknowledged either");
     }
 
     #[test]
@@ -296,10 +296,10 @@ mod tests {
         assert!(!commits.appended(append(0, 2), Offset(0), every));
         assert_eq!(commits.counted_end(Offset(2)), Offset(2), "visible, as in Kafka, though not durable");
         assert!(commits.appended(append(2, 4), Offset(0), every));
-        assert!(!commits.appended(append(4, 5), Offset(0), every), "counting began anew where the sync was asked for");
+        assert!(!commits.appended(append(4, 5), Offset(0), every), "the count restarts at the last sync request");
         assert_eq!(commits.counted_end(Offset(5)), Offset(2));
         commits.sync_begins(now());
-        assert_eq!(commits.sync_succeeded(now()), covered(4, 30, false), "with it go the bytes that stood behind");
+        assert_eq!(commits.sync_succeeded(now()), covered(4, 30, false), "includes the bytes of the append behind it");
         assert_eq!(commits.counted_end(Offset(5)), Offset(5));
         assert!(commits.appended(append(5, 8), Offset(5), every));
     }
@@ -315,7 +315,7 @@ mod tests {
     }
 
     #[test]
-    fn a_repeated_append_waits_while_the_first_does() {
+    fn retry_waits_for_the_original_append() {
         let mut commits = GroupCommit::default();
         commits.appended(append(4, 6), Offset(4), EACH);
         assert!(commits.is_waiting(Offset(4), Offset(6)));
@@ -341,7 +341,7 @@ mod tests {
         assert!(!commits.is_waiting(Offset(0), Offset(7)));
     }
 
-    /// Four producers, who were just answered by a sync of so long.
+    /// Returns the state after a sync that lasted `took` and acknowledged four producers.
     fn answered(began: Instant, took: Duration) -> GroupCommit {
         let mut commits = GroupCommit::default();
         (0..4).for_each(|n| _ = commits.appended(append(n, n + 1), Offset(0), EACH));
@@ -352,7 +352,7 @@ mod tests {
     }
 
     #[test]
-    fn a_sync_waits_for_those_who_were_just_answered() {
+    fn sync_lingers_for_acknowledged_producers() {
         let began = now();
         let at = |tenths: u64| began + Duration::from_micros(100 * tenths);
         let mut commits = answered(began, Duration::from_millis(10));
@@ -362,14 +362,14 @@ mod tests {
         (5..7).for_each(|n| _ = commits.appended(append(n, n + 1), Offset(4), EACH));
         assert_eq!(commits.announce(), Announcement::Nobody);
         commits.appended(append(7, 8), Offset(4), EACH);
-        assert_eq!(commits.announce(), Announcement::Gathered, "all four are back");
+        assert_eq!(commits.announce(), Announcement::Gathered, "all four producers appended again");
         assert_eq!(commits.gathers(at(120)), None);
         commits.sync_begins(at(120));
         assert_eq!(commits.sync_succeeded(at(220)), covered(8, 40, false));
     }
 
     #[test]
-    fn a_sync_waits_neither_long_nor_again_for_those_who_do_not_come_back() {
+    fn lingering_is_bounded_and_backs_off() {
         let began = now();
         let at = |tenths: u64| began + Duration::from_micros(100 * tenths);
         let mut commits = answered(began, Duration::from_millis(10));
@@ -391,11 +391,11 @@ mod tests {
         commits.sync_begins(at(10_000));
         commits.sync_succeeded(at(10_100));
         more(&mut commits, 1);
-        assert!(commits.gathers(at(10_101)).is_some(), "a try from time to time");
+        assert!(commits.gathers(at(10_101)).is_some(), "lingering is retried periodically");
     }
 
     #[test]
-    fn a_producer_alone_and_one_who_comes_late_wait_for_nobody() {
+    fn single_or_late_producer_does_not_linger() {
         let began = now();
         let mut commits = GroupCommit::default();
         for n in 0..3 {
@@ -409,6 +409,10 @@ mod tests {
         assert_eq!(commits.gathers(began + Duration::from_secs(1)), None);
         let (mut commits, ended) = (answered(began, Duration::from_secs(5)), began + Duration::from_secs(5));
         commits.appended(append(4, 5), Offset(4), EACH);
-        assert_eq!(commits.gathers(ended), Some(ended + GATHERING_AT_MOST), "a disk that hung once holds up one sync");
+        assert_eq!(
+            commits.gathers(ended),
+            Some(ended + GATHERING_AT_MOST),
+            "a disk stall does not extend the linger time"
+        );
     }
 }

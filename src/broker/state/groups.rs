@@ -1,8 +1,8 @@
-//! The group coordinator's machine: classic groups and committed offsets of one `__consumer_offsets` partition.
+//! Group coordinator state machine: the classic groups and committed offsets of one `__consumer_offsets` partition.
 //!
-//! A [`Shard`] is a [`Machine`](crate::coordinator::Machine). Its log rebuilds offsets and the last persisted metadata of each
-//! group. Who waits for a rebalance, and every timer, is soft: it lives with the leadership of the partition and is gone with
-//! it, as in Kafka.
+//! A [`Shard`] is a [`Machine`](crate::coordinator::Machine). Replaying its log rebuilds the offsets and each group's
+//! last persisted metadata. As in Kafka, requests waiting for a rebalance and all timers are in memory only, and are
+//! lost with the partition's leadership.
 
 mod command;
 mod config;

@@ -1,5 +1,7 @@
-//! Pure machines: they take commands, records, times and ids as arguments and give back records, answers and effects.
-//! No tokio, files, sockets, clocks, randomness, locks or logging in here.
+//! Pure state machines of the broker and controller. They take commands, records, time and IDs as arguments, and return
+//! records, responses and effects.
+//!
+//! This crate uses no tokio, files, sockets, clocks, randomness, locks or logging.
 
 pub mod access;
 pub mod controller;

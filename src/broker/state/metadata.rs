@@ -1,8 +1,8 @@
-//! The cluster's metadata as every broker sees it: an immutable image, and the records that turn one image into the next.
+//! Cluster metadata: an immutable image, and the records that produce the next image.
 //!
-//! An image is a handful of reference counts: cloning it is cheap, and applying a record copies only the branch that
-//! changes (`shards`). So the published image, the controller's not yet committed tip and a snapshot being written share
-//! nearly all of their memory. Nothing here knows where records come from or where they are kept.
+//! An image is a few reference-counted pointers. Cloning is cheap, and applying a record copies only the branch that
+//! changes (`shards`). The published image, the controller's uncommitted image and a snapshot being written therefore
+//! share nearly all their memory. This module does not know where records come from or where they are stored.
 
 mod apply;
 mod changes;

@@ -1,4 +1,4 @@
-//! What is said of resources of one kind, found by the name of a resource.
+//! Index of the resource patterns of one resource type.
 
 use std::collections::HashMap;
 
@@ -7,12 +7,12 @@ use logbus_model::acl::PatternType;
 
 use super::WILDCARD;
 
-/// Values by the names that they are about: whole ones, beginnings, and all.
+/// Values keyed by resource pattern: literal, prefixed or wildcard.
 #[derive(Clone, Debug)]
 pub(super) struct ByName<T> {
     whole: HashMap<Box<str>, T, RandomState>,
     beginnings: HashMap<Box<str>, T, RandomState>,
-    /// The lengths that beginnings have, each once, the shortest first: there is a look for each and not for each of them.
+    /// Distinct prefix lengths in ascending order, so that a match costs one lookup per length, not one per prefix.
     lengths: Vec<usize>,
 }
 
@@ -23,7 +23,7 @@ impl<T> Default for ByName<T> {
 }
 
 impl<T: Default> ByName<T> {
-    /// The value of a name that is read as `pattern` says.
+    /// Returns the value for a pattern, inserting the default if there is none.
     pub(super) fn entry(&mut self, name: &str, pattern: PatternType) -> &mut T {
         let values = match pattern {
             PatternType::Prefixed => {
@@ -39,7 +39,7 @@ impl<T: Default> ByName<T> {
 }
 
 impl<T> ByName<T> {
-    /// The values that are about a resource.
+    /// Returns the values whose pattern matches a resource name.
     pub(super) fn about<'a>(&'a self, name: &'a str) -> impl Iterator<Item = &'a T> {
         let all = if name == WILDCARD { None } else { self.whole.get(WILDCARD) };
         let fitting = self.lengths.iter().take_while(|length| **length <= name.len());
@@ -47,7 +47,7 @@ impl<T> ByName<T> {
         self.whole.get(name).into_iter().chain(all).chain(beginnings)
     }
 
-    /// All values, with their names and how these are read.
+    /// Returns every value with its name and pattern type.
     pub(super) fn all(&self) -> impl Iterator<Item = (&str, PatternType, &T)> {
         let whole = self.whole.iter().map(|(name, value)| (&**name, PatternType::Literal, value));
         whole.chain(self.beginnings.iter().map(|(name, value)| (&**name, PatternType::Prefixed, value)))

@@ -1,4 +1,4 @@
-//! Which entries a request means (`AclBindingFilter`).
+//! ACL filters (`AclBindingFilter`).
 
 use super::WILDCARD;
 use logbus_model::acl::{Operation, PatternType, Permission, ResourceType};
@@ -6,7 +6,7 @@ use logbus_wire::messages::delete_acls::DeleteAclsFilter;
 use logbus_wire::messages::describe_acls::DescribeAclsRequest;
 use logbus_wire::records::metadata::AccessControlEntryRecord;
 
-/// What entries must have in common; `None` and `Any` leave it open.
+/// A filter on ACLs. `None` and `Any` match every value.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct AclFilter {
     resource: ResourceType,
@@ -18,7 +18,7 @@ pub struct AclFilter {
     permission: Permission,
 }
 
-/// Both requests name what they mean in the same fields.
+/// DescribeAcls and DeleteAcls use the same filter fields.
 macro_rules! filters {
     ($($request:ty),*) => {$(
         impl From<&$request> for AclFilter {
@@ -40,7 +40,7 @@ macro_rules! filters {
 filters!(DescribeAclsRequest, DeleteAclsFilter);
 
 impl AclFilter {
-    /// Whether it holds a word that this version does not know: then nobody can say what it means.
+    /// Returns whether the filter has an enum value that this version does not know, and so cannot be evaluated.
     pub fn is_unknown(&self) -> bool {
         self.resource == ResourceType::Unknown
             || self.pattern == PatternType::Unknown
@@ -48,7 +48,7 @@ impl AclFilter {
             || self.permission == Permission::Unknown
     }
 
-    /// Whether it means an entry.
+    /// Returns whether the filter matches an ACL.
     pub fn matches(&self, entry: &AccessControlEntryRecord) -> bool {
         let is = |filter: &Option<String>, text: &str| filter.as_deref().is_none_or(|wanted| wanted == text);
         (self.resource == ResourceType::Any || self.resource.code() == entry.resource_type)
@@ -68,7 +68,7 @@ impl AclFilter {
         if is_same_kind || self.pattern == PatternType::Any {
             return *name == entry.resource_name;
         }
-        // MATCH: whatever applies to a resource of this name.
+        // MATCH selects every pattern that applies to a resource with this name.
         match PatternType::from_code(entry.pattern_type) {
             PatternType::Literal => *name == entry.resource_name || entry.resource_name == WILDCARD,
             PatternType::Prefixed => name.starts_with(&entry.resource_name),

@@ -1,23 +1,23 @@
-//! Where an entry holds: everywhere, at an address, or in a network (`CidrUtils.java`).
+//! ACL host patterns: wildcard, single address or CIDR block (`CidrUtils.java`).
 
 use core::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
 use super::WILDCARD;
 
-/// The addresses that an entry's host means.
+/// The addresses that an ACL's host field matches.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Hosts {
-    /// Every one.
+    /// Every address.
     All,
-    /// One.
+    /// A single address.
     One(IpAddr),
-    /// A network: its first address, and how many bits all in it have in common.
+    /// A CIDR block: base address and prefix length.
     Network(IpAddr, u32),
-    /// None: host names are not looked up, nor is another spelling of an address understood.
+    /// No address. Host names are not resolved, and an address must be written as Java formats it.
     Nobody,
 }
 
-/// An address as Java writes it (`InetAddress.getHostAddress`): that of IPv6 with all its zeros.
+/// Formats an address as `InetAddress.getHostAddress` does, without compressing zeros in IPv6.
 pub fn address_text(address: IpAddr) -> String {
     match address {
         IpAddr::V4(address) => address.to_string(),
@@ -26,7 +26,7 @@ pub fn address_text(address: IpAddr) -> String {
 }
 
 impl Hosts {
-    /// Those of an entry's text.
+    /// Parses an ACL's host field.
     pub fn parse(text: &str) -> Hosts {
         if text == WILDCARD {
             return Hosts::All;
@@ -35,13 +35,13 @@ impl Hosts {
             return Hosts::Network(base, bits);
         }
         match text.parse::<IpAddr>() {
-            // Kafka compares texts.
+            // Kafka compares addresses as strings.
             Ok(address) if address_text(address) == text => Hosts::One(address),
             _ => Hosts::Nobody,
         }
     }
 
-    /// Whether an address is among them.
+    /// Returns whether the pattern matches an address.
     pub fn contain(&self, address: IpAddr) -> bool {
         match (*self, address) {
             (Hosts::All, _) => true,
@@ -59,7 +59,7 @@ impl Hosts {
     }
 }
 
-/// Reads `10.0.0.0/8` and `fd00::/8`.
+/// Parses CIDR notation such as `10.0.0.0/8` or `fd00::/8`.
 fn network(text: &str) -> Option<(IpAddr, u32)> {
     let (base, bits) = text.split_once('/')?;
     let is_number = !bits.is_empty() && bits.len() <= 3 && bits.bytes().all(|b| b.is_ascii_digit());
@@ -76,16 +76,16 @@ fn network(text: &str) -> Option<(IpAddr, u32)> {
     (parts.next().is_none() && bits <= 32).then_some((IpAddr::V4(Ipv4Addr::from(octets)), bits))
 }
 
-/// Checks the host of a new entry, as far as Kafka does.
+/// Validates the host of a new ACL, with the same checks as Kafka.
 ///
 /// # Errors
-/// A sentence that says what is wrong with it.
+/// Returns a message that describes the problem.
 pub fn check_host(text: &str) -> Result<(), String> {
     if text.is_empty() {
         return Err("Host pattern cannot be null or empty".to_owned());
     }
     if text.contains('/') && network(text).is_none() {
-        return Err(format!("Invalid CIDR notation '{text}': it is neither like 10.0.0.0/8 nor like fd00::/8"));
+        return Err(format!("Invalid CIDR notation '{text}': expected a form such as 10.0.0.0/8 or fd00::/8"));
     }
     Ok(())
 }
@@ -99,7 +99,7 @@ mod tests {
     }
 
     #[test]
-    fn an_entry_holds_everywhere_at_its_address_or_in_its_network() {
+    fn matches_wildcard_address_and_cidr_block() {
         for (host, address) in [
             ("*", "10.0.0.7"),
             ("10.0.0.7", "10.0.0.7"),
@@ -112,7 +112,7 @@ mod tests {
             ("::/0", "fd12::1"),
             ("0:0:0:0:0:0:0:1", "::1"),
         ] {
-            assert!(holds(host, address), "{host} has {address}");
+            assert!(holds(host, address), "{host} should match {address}");
         }
         for (host, address) in [
             ("10.0.0.7", "10.0.0.8"),
@@ -124,12 +124,12 @@ mod tests {
             ("localhost", "127.0.0.1"),
             ("10.0.0.0/33", "10.0.0.0"),
         ] {
-            assert!(!holds(host, address), "{host} lacks {address}");
+            assert!(!holds(host, address), "{host} should not match {address}");
         }
     }
 
     #[test]
-    fn a_network_that_is_none_is_refused_and_a_host_name_is_not() {
+    fn rejects_invalid_cidr_but_accepts_host_names() {
         for fine in ["*", "10.0.0.0/8", "fd00::/8", "client.example.org", "10.0.0.7"] {
             assert_eq!(check_host(fine), Ok(()), "{fine}");
         }

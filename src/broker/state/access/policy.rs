@@ -1,29 +1,29 @@
-//! What settings say of rights, beside the entries.
+//! Authorizer configuration.
 
 use std::collections::BTreeSet;
 
 use logbus_model::Principal;
 
-/// The authorizer that there is.
+/// Class name of the only supported authorizer.
 pub const STANDARD_AUTHORIZER: &str = "org.apache.kafka.metadata.authorizer.StandardAuthorizer";
-/// The setting that names those who may do everything.
+/// Config that lists the super users.
 pub const SUPER_USERS: &str = "super.users";
-/// The setting that lets everybody do what no entry is about.
+/// Config that allows access to resources without ACLs.
 pub const OPEN_WITHOUT_ENTRIES: &str = "allow.everyone.if.no.acl.found";
 
-/// Who may do everything, and what holds where no entry says anything.
+/// The super users, and the default for resources without ACLs.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct AccessPolicy {
     super_users: BTreeSet<String>,
-    /// Whether everybody may do everything to a resource that no entry is about.
+    /// Whether resources without ACLs are open to every principal.
     pub is_open: bool,
 }
 
 impl AccessPolicy {
-    /// That of the two settings; `None` where one is not set.
+    /// Parses `super.users` and `allow.everyone.if.no.acl.found`. Pass `None` for an unset config.
     ///
     /// # Errors
-    /// A sentence that says what is no principal.
+    /// Returns a message that names the invalid principal.
     pub fn parse(super_users: Option<&str>, is_open: Option<&str>) -> Result<AccessPolicy, String> {
         let mut policy = AccessPolicy {
             is_open: is_open.is_some_and(|text| text.trim().eq_ignore_ascii_case("true")),
@@ -32,7 +32,8 @@ impl AccessPolicy {
         for user in super_users.unwrap_or_default().split(';').map(str::trim).filter(|user| !user.is_empty()) {
             if !user.contains(':') {
                 return Err(format!(
-                    "{SUPER_USERS}: `{user}` is not TYPE:NAME, as User:admin; a semicolon parts several"
+                    "{SUPER_USERS}: invalid principal `{user}`: use TYPE:NAME, such as User:admin, and separate \
+                     principals with semicolons"
                 ));
             }
             policy.super_users.insert(user.to_owned());
@@ -40,7 +41,7 @@ impl AccessPolicy {
         Ok(policy)
     }
 
-    /// Whether somebody may do everything.
+    /// Returns whether a principal is a super user.
     pub fn is_super_user(&self, principal: &Principal) -> bool {
         let is_he = |user: &String| user.split_once(':') == Some((&principal.kind, &principal.name));
         self.super_users.iter().any(is_he)
@@ -52,7 +53,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn super_users_are_parted_by_semicolons_so_that_their_names_may_have_commas() {
+    fn super_users_are_split_on_semicolons_not_commas() {
         let policy = AccessPolicy::parse(Some("User:CN=a,O=b; User:admin ;"), Some(" TRUE ")).unwrap();
         let is_super = |name: &str| policy.is_super_user(&Principal { kind: "User".into(), name: name.into() });
         assert!(is_super("CN=a,O=b") && is_super("admin") && !is_super("a"));

@@ -1,7 +1,7 @@
-//! Whether somebody may do something (`StandardAuthorizerData.java`): what denies goes before what allows.
+//! ACL evaluation (`StandardAuthorizerData.java`). DENY takes precedence over ALLOW.
 //!
-//! Entries are sorted once, by whom they are about and then by name, so that a question costs a few looks however many there
-//! are.
+//! ACLs are indexed once, by principal and then by resource name, so a check costs a few lookups regardless of their
+//! number.
 
 use core::net::IpAddr;
 use std::collections::HashMap;
@@ -15,36 +15,36 @@ use super::WILDCARD;
 use super::by_name::ByName;
 use super::hosts::Hosts;
 
-/// A name that no entry is likely to be about: Kafka's way to ask about all of a kind.
+/// Resource name that no ACL is likely to name. Kafka uses it to check for access to a whole resource type.
 const ANY_NAME: &str = "hardcode";
 
-/// All entries, ready to be asked.
+/// All ACLs, indexed for authorization.
 #[derive(Debug, Default)]
 pub struct AccessRules {
     entries: Vec<AccessControlEntryRecord>,
-    /// Places among `grants`.
+    /// Indexes into `grants`.
     principals: HashMap<Principal, usize, RandomState>,
-    /// The place of `User:*`.
+    /// Index of `User:*`.
     everybody: Option<usize>,
     grants: Vec<ByKind<Vec<Rule>>>,
-    /// What has an entry, whoever that is about.
+    /// Resource patterns that have an ACL for any principal.
     protected: ByKind<()>,
 }
 
-/// Few kinds of resources have entries: a list is shorter than a table.
+/// Few resource types have ACLs, so a list is smaller than a map.
 type ByKind<T> = Vec<(ResourceType, ByName<T>)>;
 
-/// An entry about somebody and something.
+/// One ACL of a principal on a resource pattern.
 #[derive(Clone, Copy, Debug)]
 struct Rule {
     hosts: Hosts,
     operation: Operation,
     allows: bool,
-    /// The place of the whole entry.
+    /// Index of the full record in `entries`.
     entry: usize,
 }
 
-/// What rules say of somebody at an address: whose entries count, looked up once.
+/// A principal and client address, resolved once against [`AccessRules`].
 #[derive(Clone, Copy, Debug)]
 pub struct Whose {
     host: IpAddr,
@@ -52,21 +52,21 @@ pub struct Whose {
     everybody: Option<usize>,
 }
 
-/// What the entries say, and which of them decides.
+/// The result of evaluating ACLs, with the ACL that decided it.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub enum Verdict<'a> {
-    /// This one denies.
+    /// This ACL denies the operation.
     Denied(&'a AccessControlEntryRecord),
-    /// This one allows, and none denies.
+    /// This ACL allows the operation, and none denies it.
     Allowed(&'a AccessControlEntryRecord),
-    /// There are entries about the resource, and none that allows this.
+    /// The resource has ACLs, but none allows the operation.
     NotAllowed,
-    /// No entry is about the resource: settings decide.
+    /// The resource has no ACLs, so `allow.everyone.if.no.acl.found` decides.
     NoEntry,
 }
 
 impl Verdict<'_> {
-    /// Whether it may be done, where settings say `is_open` of what no entry is about.
+    /// Returns whether the operation is allowed. `is_open` is the default for resources without ACLs.
     pub const fn allows(self, is_open: bool) -> bool {
         match self {
             Verdict::Allowed(_) => true,
@@ -89,8 +89,8 @@ fn find<T>(kinds: &ByKind<T>, kind: ResourceType) -> Option<&ByName<T>> {
 }
 
 impl Rule {
-    /// Whether it allows or denies an operation, if it says anything of it. To read, write, delete or alter takes the right
-    /// to describe, so that who may do that may describe as well; who may not, may describe all the same.
+    /// Returns whether the rule allows or denies an operation, or `None` if it does not apply. Allowing Read, Write,
+    /// Delete or Alter implies Describe. Denying them does not deny Describe.
     fn says(&self, operation: Operation) -> Option<bool> {
         use Operation as O;
         let is_meant = self.operation == O::All
@@ -106,11 +106,11 @@ impl Rule {
 }
 
 impl AccessRules {
-    /// Sorts entries.
+    /// Builds the index.
     pub fn new<'a>(entries: impl IntoIterator<Item = &'a AccessControlEntryRecord>) -> AccessRules {
         let mut rules = AccessRules::default();
         for entry in entries {
-            // One without a colon, which no controller writes, is about nobody.
+            // A principal without a colon matches no user. The controller never writes one.
             let Some((kind, name)) = entry.principal.split_once(':') else { continue };
             let principal = Principal { kind: kind.to_owned(), name: name.to_owned() };
             let resource = ResourceType::from_code(entry.resource_type);
@@ -134,19 +134,19 @@ impl AccessRules {
         rules
     }
 
-    /// Whose entries count for somebody who asks from an address.
+    /// Resolves the ACLs that apply to a principal connecting from `host`.
     pub fn whose(&self, principal: &Principal, host: IpAddr) -> Whose {
         let own = self.principals.get(principal).copied();
         Whose { host: host.to_canonical(), own, everybody: self.everybody }
     }
 
-    /// What is said of them about a kind of resource.
+    /// Returns the rules that apply to a principal for one resource type.
     fn of(&self, whose: Whose, kind: ResourceType) -> impl Iterator<Item = &ByName<Vec<Rule>>> {
         let own = whose.own.filter(|own| Some(*own) != whose.everybody);
         own.into_iter().chain(whose.everybody).filter_map(move |at| find(self.grants.get(at)?, kind))
     }
 
-    /// Judges an operation on a resource.
+    /// Authorizes an operation on a resource.
     pub fn judge(&self, whose: Whose, operation: Operation, kind: ResourceType, name: &str) -> Verdict<'_> {
         let mut allowed = None;
         for names in self.of(whose, kind) {
@@ -165,7 +165,8 @@ impl AccessRules {
         if is_protected { Verdict::NotAllowed } else { Verdict::NoEntry }
     }
 
-    /// Whether there may be a resource of a kind that an operation is allowed on (`Authorizer.authorizeByResourceType`).
+    /// Returns whether the operation may be allowed on at least one resource of a type
+    /// (`Authorizer.authorizeByResourceType`).
     pub fn allows_somewhere(&self, whose: Whose, operation: Operation, kind: ResourceType, is_open: bool) -> bool {
         if self.judge(whose, operation, kind, ANY_NAME).allows(is_open) {
             return true;

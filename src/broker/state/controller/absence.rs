@@ -1,45 +1,46 @@
-//! How long a node has been without an active controller, and what its log says of that: a line when it lasts, one in a
-//! while, and one when it is over. What was turned away meanwhile is counted, not told one by one.
+//! Tracks how long a node has had no active controller, and when to log it: once when it outlasts a failover,
+//! periodically after that, and once when it ends. Requests rejected in the meantime are counted, not logged
+//! individually.
 
 use logbus_model::TimestampMs;
 
-/// An election is over by then, and no line is worth it.
+/// Time that a normal election may take. Shorter outages are not logged.
 const FAILOVER_MS: i64 = 3_000;
-/// Between two lines while it goes on.
+/// Interval between log lines while the outage continues.
 const AGAIN_MS: i64 = 60_000;
 
-/// A moment on the clock that people read, and on the one that never jumps.
+/// A point in time on both the wall clock and the monotonic clock.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Moment {
-    /// For people.
+    /// Wall-clock time, for display.
     pub wall: TimestampMs,
-    /// For differences.
+    /// Monotonic time, for durations.
     pub steady: TimestampMs,
 }
 
-/// A time without an active controller.
+/// A period without an active controller.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Span {
-    /// When it began.
+    /// Start time.
     pub since: TimestampMs,
-    /// How long it has lasted, in milliseconds.
+    /// Duration so far, in milliseconds.
     pub lasted_ms: i64,
-    /// Requests that could not be decided.
+    /// Number of requests rejected.
     pub turned_away: u64,
 }
 
-/// What to say.
+/// An event to log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Notice {
-    /// No controller is active, for longer than an election takes.
+    /// No controller has been active for longer than an election takes.
     Begun(Span),
-    /// Still none.
+    /// There is still no active controller.
     GoesOn(Span),
-    /// There is one again.
+    /// A controller is active again.
     Over(Span),
 }
 
-/// What is known of the present absence, if there is one.
+/// State of the current controller outage, if any.
 #[derive(Debug, Default)]
 pub struct Absence {
     since: Option<Moment>,
@@ -48,7 +49,7 @@ pub struct Absence {
 }
 
 impl Absence {
-    /// Takes whether a controller is active now, and gives what there is to say.
+    /// Records whether a controller is active, and returns an event if one is due.
     pub fn look(&mut self, has_controller: bool, now: Moment) -> Option<Notice> {
         if has_controller {
             let span = self.span(now);
@@ -71,19 +72,19 @@ impl Absence {
         }
     }
 
-    /// The present absence; `None` while a controller is active, as far as [`Absence::look`] was told.
+    /// Returns the current outage, or `None` if a controller was active at the last [`Absence::poll`].
     pub fn span(&self, now: Moment) -> Option<Span> {
         let since = self.since?;
         let lasted_ms = (now.steady - since.steady).max(0);
         Some(Span { since: since.wall, lasted_ms, turned_away: self.turned_away })
     }
 
-    /// Counts a request that no controller decided.
+    /// Counts a request rejected for lack of an active controller.
     pub fn turn_away(&mut self) {
         self.turned_away += 1;
     }
 
-    /// In how many milliseconds there is something to say, if nothing changes.
+    /// Returns the milliseconds until the next event is due, if nothing changes.
     pub fn next_notice_ms(&self, now: Moment) -> Option<i64> {
         let due = match (self.since?, self.told) {
             (since, None) => since.steady + FAILOVER_MS,
@@ -106,7 +107,7 @@ mod tests {
     }
 
     #[test]
-    fn a_failover_is_no_news() {
+    fn does_not_report_a_normal_failover() {
         let mut absence = Absence::default();
         assert_eq!(absence.look(false, at(0)), None);
         assert_eq!(absence.next_notice_ms(at(1_000)), Some(2_000));
@@ -115,7 +116,7 @@ mod tests {
     }
 
     #[test]
-    fn a_lasting_absence_is_told_once_then_in_a_while_with_the_count_and_when_it_ends() {
+    fn reports_long_outage_at_start_periodically_and_at_end() {
         let mut absence = Absence::default();
         absence.look(false, at(0));
         assert_eq!(absence.look(false, at(3_000)), Some(Notice::Begun(span(3_000, 0))));

@@ -1,4 +1,4 @@
-//! Entries of access control lists: made and taken away (`AclControlManager.java`).
+//! CreateAcls and DeleteAcls (`AclControlManager.java`).
 
 use super::decision::{Context, Decision, MAX_RECORDS, Refusal};
 use crate::access::{AclFilter, CLUSTER, check_host};
@@ -10,13 +10,13 @@ use logbus_wire::messages::delete_acls::{
 };
 use logbus_wire::records::metadata::{AccessControlEntryRecord, MetadataRecord, RemoveAccessControlEntryRecord};
 
-/// The `metadata.version` that knows networks as hosts (4.4-IV1).
+/// First `metadata.version` that supports CIDR host patterns (4.4-IV1).
 const KNOWS_NETWORKS: i16 = 32;
 
-/// Makes entries; one that is there already stays as it is, and is no error. `ids` gives each new one its id.
+/// Creates ACLs, taking their IDs from `ids`. An ACL that already exists is left unchanged and is not an error.
 ///
 /// # Errors
-/// POLICY_VIOLATION for too many at once.
+/// POLICY_VIOLATION if the request needs too many records.
 pub fn create_acls(
     ctx: &Context<'_>,
     request: &CreateAclsRequest,
@@ -97,10 +97,10 @@ fn check(creation: &AclCreation, metadata_version: i16) -> Result<(), Refusal> {
     check_host(&creation.host).or_else(invalid)
 }
 
-/// Takes away the entries that filters mean.
+/// Deletes the ACLs that match the filters.
 ///
 /// # Errors
-/// POLICY_VIOLATION for too many at once.
+/// POLICY_VIOLATION if the request needs too many records.
 pub fn delete_acls(ctx: &Context<'_>, request: &DeleteAclsRequest) -> Result<Decision<DeleteAclsResponse>, Refusal> {
     let mut gone: Vec<Uuid> = Vec::new();
     let mut filter_results = Vec::with_capacity(request.filters.len());
@@ -175,7 +175,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_there_already_is_not_made_again_and_a_bad_entry_fails_alone() {
+    fn skips_duplicates_and_fails_invalid_acls_individually() {
         let mut cluster = Cluster::of(1);
         let alice = creation("t", "User:alice", "*");
         let all = vec![alice.clone(), alice.clone(), creation("", "User:alice", "*"), creation("t", "alice", "*")];
@@ -187,7 +187,7 @@ mod tests {
     }
 
     #[test]
-    fn filters_take_away_what_they_mean() {
+    fn deletes_acls_that_match_filters() {
         let mut cluster = Cluster::of(1);
         create(&mut cluster, ["a", "b"].map(|name| creation(name, "User:alice", "*")).into());
         let filter = |name: Option<&str>, pattern: PatternType| DeleteAclsFilter {

@@ -1,4 +1,4 @@
-//! AlterPartition: a leader tells who is in sync (KIP-497, and KIP-841 and KIP-903 for who may not be).
+//! AlterPartition: ISR changes proposed by a leader (KIP-497; KIP-841 and KIP-903 for replica eligibility).
 
 use super::broker_epoch::check_epoch;
 use super::decision::{Context, Decision, Refusal};
@@ -12,14 +12,14 @@ use logbus_wire::messages::alter_partition::{
 };
 use logbus_wire::records::metadata::MetadataRecord;
 
-/// Brokers with the epochs under which the leader knows them; `None` where it does not say.
+/// Proposed ISR members with their broker epochs, or `None` if the leader sent no epoch.
 type Members = Vec<(BrokerId, Option<i64>)>;
 
-/// Decides an AlterPartition request (`ReplicationControlManager.alterPartition`). A change that completes a
-/// reassignment and thereby moves the lead away is answered `NEW_LEADER_ELECTED` although it is made.
+/// Handles an AlterPartition request (`ReplicationControlManager.alterPartition`). A change that completes a
+/// reassignment and moves leadership is applied, but returns `NEW_LEADER_ELECTED`.
 ///
 /// # Errors
-/// 77 when the sender is not the broker it says; every partition has its own result otherwise.
+/// STALE_BROKER_EPOCH if the sender's epoch does not match its registration. All other errors are per partition.
 pub fn alter_partition(
     ctx: &Context<'_>,
     request: &AlterPartitionRequest,
@@ -73,7 +73,8 @@ pub fn alter_partition(
     Ok(Decision { records, answer })
 }
 
-/// What the leader wants, when it may want it (`validateAlterPartitionData`, in its order).
+/// Validates a proposed change and returns the target state. The checks follow the order of
+/// `validateAlterPartitionData`.
 fn checked(
     image: &MetadataImage,
     sender: BrokerId,
@@ -81,7 +82,7 @@ fn checked(
     change: &AlterPartitionRequestPartitionData,
 ) -> Result<Target, ErrorCode> {
     let (leader_epoch, partition_epoch) = (partition.leader_epoch.get(), partition.partition_epoch);
-    // A leader that knows more than this controller has heard from a newer one.
+    // A higher epoch means that the leader has heard from a newer controller.
     if change.leader_epoch > leader_epoch || change.partition_epoch > partition_epoch {
         return Err(ErrorCode::NotController);
     }
@@ -103,7 +104,7 @@ fn checked(
     }
     let recovery = match change.leader_recovery_state {
         0 => RecoveryState::Recovered,
-        // A leader that recovers has nobody in sync but itself, and none begins to recover on its own.
+        // A recovering leader must be the only ISR member, and a leader cannot enter recovery by itself.
         1 if members.len() == 1 && partition.recovery == RecoveryState::Recovering => RecoveryState::Recovering,
         _ => return Err(ErrorCode::InvalidRequest),
     };
@@ -114,7 +115,7 @@ fn checked(
     Ok(Target { isr, recovery, ..Target::of(partition) })
 }
 
-/// The proposed in-sync set: version 3 has it with epochs, version 2 without.
+/// Returns the proposed ISR. Version 3 includes broker epochs, version 2 does not.
 fn members(change: &AlterPartitionRequestPartitionData) -> Members {
     if change.new_isr_with_epochs.is_empty() {
         return change.new_isr.iter().map(|id| (BrokerId(*id), None)).collect();
@@ -123,7 +124,7 @@ fn members(change: &AlterPartitionRequestPartitionData) -> Members {
     states.map(|state| (BrokerId(state.broker_id), (state.broker_epoch != -1).then_some(state.broker_epoch))).collect()
 }
 
-/// Whether a broker may stand in an in-sync set: active, and still the incarnation that the leader saw catch up.
+/// Returns whether a broker may be in the ISR: it is active, and has the same epoch as when the leader saw it catch up.
 fn is_eligible(image: &MetadataImage, id: BrokerId, epoch: Option<i64>) -> bool {
     image.broker(id).is_some_and(|broker| broker.is_active() && epoch.is_none_or(|epoch| epoch == broker.epoch))
 }

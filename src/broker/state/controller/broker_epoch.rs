@@ -1,4 +1,4 @@
-//! Whether a broker is who it was when it registered.
+//! Broker epoch validation.
 
 use super::decision::Refusal;
 use crate::metadata::{BrokerRegistration, MetadataImage};

@@ -1,4 +1,4 @@
-//! Brokers come, stay in touch, and go.
+//! Broker and controller registration, broker heartbeats, fencing and controlled shutdown.
 
 use super::broker_epoch::check_epoch;
 use super::decision::{Context, Decision, Refusal, offsets_taken};
@@ -14,25 +14,27 @@ use logbus_wire::records::metadata::{
     RegisterControllerRecord, UnregisterBrokerRecord, UnregisterControllerRecord,
 };
 
-/// `IBP_4_4_IV2`: from here on the log can say that a controller is gone (KIP-1312).
+/// `IBP_4_4_IV2`, the first `metadata.version` that supports unregistering a controller (KIP-1312).
 const CONTROLLERS_UNREGISTER: i16 = 33;
 
-/// What a heartbeat is told.
+/// Result of a broker heartbeat.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct HeartbeatAnswer {
-    /// Whether the broker has seen its own registration.
+    /// Whether the broker has replayed its own registration record.
     pub caught_up: bool,
-    /// Whether it is fenced.
+    /// Whether the broker is fenced.
     pub fenced: bool,
-    /// Whether it may stop now.
+    /// Whether the broker may shut down now.
     pub should_shut_down: bool,
 }
 
-/// Decides a broker's registration. `next_offset` is where the command's first record will stand; the offset of the
-/// registration record becomes the broker's epoch, and the answer.
+/// Registers a broker and returns its broker epoch, which is the offset of the registration record. `next_offset` is
+/// the offset of this operation's first record.
 ///
 /// # Errors
-/// 101 a live broker has the id, 104 another cluster's broker, 119 bad directories, 35 a finalized feature it lacks.
+/// DUPLICATE_BROKER_REGISTRATION if a live broker has the same ID, INCONSISTENT_CLUSTER_ID for a broker of another
+/// cluster, INVALID_REGISTRATION for invalid log directories, and UNSUPPORTED_VERSION if the broker does not support a
+/// finalized feature.
 pub fn register_broker(
     ctx: &Context<'_>,
     sessions: &BrokerSessions,
@@ -48,7 +50,7 @@ pub fn register_broker(
     let id = BrokerId(request.broker_id);
     let existing = ctx.image.broker(id);
     let same_incarnation = existing.is_some_and(|broker| broker.incarnation == request.incarnation_id);
-    // One that left in good order may come back before its session would have ended.
+    // After a controlled shutdown, a broker may register again before its old session expires.
     let left = existing.is_some_and(|broker| broker.in_controlled_shutdown);
     if existing.is_some() && !same_incarnation && !left && sessions.is_live(id, now) {
         let text = "Another broker is registered with that broker id.";
@@ -67,7 +69,8 @@ pub fn register_broker(
         let clean = existing.is_some_and(|old| request.previous_broker_epoch == old.epoch);
         records = handover(ctx, id, Departure::Replaced { clean });
     }
-    // A command of one record is not wrapped in a transaction; one of several begins with its marker.
+    // A single record is written as is. Multiple records are wrapped in a transaction, whose begin marker takes one
+    // offset.
     let record_offset = next_offset + records.len() as i64 + i64::from(!records.is_empty());
     let kept = existing.filter(|_| same_incarnation);
     let epoch = kept.map_or(record_offset.get(), |broker| broker.epoch);
@@ -128,7 +131,7 @@ fn check_features(image: &MetadataImage, request: &BrokerRegistrationRequest) ->
         match request.features.iter().find(|feature| feature.name == name) {
             Some(f) if (f.min_supported_version..=f.max_supported_version).contains(&level) => {}
             Some(f) => return refuse(name, level, f.min_supported_version, f.max_supported_version),
-            // Brokers that do not name metadata.version are from before it had levels.
+            // A broker that omits metadata.version predates its levels.
             None if name == METADATA_VERSION_FEATURE => return refuse(name, level, 1, 1),
             None => return refuse(name, level, 0, 0),
         }
@@ -141,15 +144,15 @@ fn check_features(image: &MetadataImage, request: &BrokerRegistrationRequest) ->
     Ok(features.collect())
 }
 
-/// Decides a controller's registration (KIP-919).
+/// Registers a controller (KIP-919).
 pub fn register_controller(record: RegisterControllerRecord) -> Decision<()> {
     Decision { records: vec![MetadataRecord::RegisterControllerRecord(record)], answer: () }
 }
 
-/// Decides a heartbeat. `log_end` is where the log ends with everything proposed so far.
+/// Handles a broker heartbeat. `log_end` is the log end offset, including uncommitted records.
 ///
 /// # Errors
-/// 77 not registered, or an older incarnation.
+/// STALE_BROKER_EPOCH if the broker is not registered or has an old epoch.
 pub fn broker_heartbeat(
     ctx: &Context<'_>,
     sessions: &mut BrokerSessions,
@@ -163,7 +166,7 @@ pub fn broker_heartbeat(
     if records.is_empty() {
         return next_state(ctx, sessions, request, log_end, 0, now);
     }
-    // Whether the broker may come or go is decided upon what its failed directories have left.
+    // Apply the directory failures first, because unfencing and shutdown depend on the resulting state.
     let mut image = ctx.image.clone();
     for record in &records {
         let applied = image.apply(record, &mut MetadataChanges::default());
@@ -175,7 +178,7 @@ pub fn broker_heartbeat(
     Ok(Decision { records, answer: decision.answer })
 }
 
-/// The broker's next state; `before` records of the same command go before those decided here.
+/// Computes the broker's next state. `preceding` is the number of records that this operation has already produced.
 fn next_state(
     ctx: &Context<'_>,
     sessions: &mut BrokerSessions,
@@ -213,8 +216,8 @@ fn next_state(
             sessions.begin_shutdown(id, log_end + (offsets_taken(before + records.len()) - 1));
         }
         (false, false, true) => {
-            // Partitions whose only replica is here keep their leader to the end: with nobody to take over, waiting
-            // would be for nothing.
+            // A partition whose only replica is on this broker keeps its leader until the end. No other broker can take
+            // over, so there is nothing to wait for.
             if sessions.may_shut_down(id) && (!in_shutdown || !leads()) {
                 fence(&mut answer, &mut records, true);
             }
@@ -225,7 +228,7 @@ fn next_state(
     Ok(Decision { records, answer })
 }
 
-/// Fences a broker that has not been heard of.
+/// Fences a broker whose session has expired.
 pub fn fence_broker(ctx: &Context<'_>, id: BrokerId) -> Decision<()> {
     let Some(broker) = ctx.image.broker(id).filter(|broker| !broker.fenced) else {
         return Decision::only(());
@@ -235,10 +238,10 @@ pub fn fence_broker(ctx: &Context<'_>, id: BrokerId) -> Decision<()> {
     Decision { records, answer: () }
 }
 
-/// Forgets a broker for good.
+/// Unregisters a broker.
 ///
 /// # Errors
-/// 102 when it is not registered.
+/// BROKER_ID_NOT_REGISTERED if the broker is not registered.
 pub fn unregister_broker(ctx: &Context<'_>, id: BrokerId) -> Result<Decision<()>, Refusal> {
     let broker = ctx.image.broker(id).ok_or_else(|| {
         Refusal::new(ErrorCode::BrokerIdNotRegistered, format!("Broker ID {id} is not currently registered"))
@@ -251,10 +254,11 @@ pub fn unregister_broker(ctx: &Context<'_>, id: BrokerId) -> Result<Decision<()>
     Ok(Decision { records, answer: () })
 }
 
-/// Decides that a controller which is gone is forgotten (KIP-1312). `node` is the one that decides.
+/// Unregisters a controller (KIP-1312). `node` is the active controller.
 ///
 /// # Errors
-/// 42 for itself, 35 below 4.4-IV2, 136 not registered.
+/// INVALID_REQUEST if `id` is the active controller, UNSUPPORTED_VERSION below 4.4-IV2, and
+/// CONTROLLER_ID_NOT_REGISTERED if `id` is not registered.
 pub fn unregister_controller(ctx: &Context<'_>, node: BrokerId, id: BrokerId) -> Result<Decision<()>, Refusal> {
     if id == node {
         let text = "Controller cannot unregister itself while it is active.";
@@ -326,7 +330,7 @@ mod tests {
     }
 
     #[test]
-    fn a_controller_that_is_gone_is_forgotten_from_4_4_on() {
+    fn unregistering_a_controller_requires_4_4() {
         let mut cluster = Cluster::of(0);
         let ask = |cluster: &Cluster, id| unregister_controller(&cluster.ctx(), BrokerId(1), BrokerId(id));
         assert_eq!(ask(&cluster, 2).unwrap_err().code, ErrorCode::ControllerIdNotRegistered);
@@ -342,7 +346,7 @@ mod tests {
     }
 
     #[test]
-    fn a_brokers_epoch_is_the_offset_of_its_registration_and_it_begins_fenced() {
+    fn broker_starts_fenced_with_registration_offset_as_epoch() {
         let mut cluster = Cluster::of(0);
         let next = cluster.next_offset().get();
         assert_eq!(register(&mut cluster, &registration(1, 70), 0).unwrap(), next);
@@ -355,7 +359,7 @@ mod tests {
     }
 
     #[test]
-    fn strangers_twins_and_old_brokers_are_refused() {
+    fn rejects_invalid_registrations() {
         let mut cluster = Cluster::of(1);
         cluster.sessions.touch(BrokerId(1), false, Offset(0), TimestampMs(0));
         let code = |result: Result<i64, Refusal>| result.unwrap_err().code;
@@ -369,7 +373,7 @@ mod tests {
     }
 
     #[test]
-    fn a_lone_broker_that_stops_in_good_order_leads_again_with_a_new_epoch() {
+    fn single_broker_leads_with_new_epoch_after_clean_shutdown() {
         let mut cluster = Cluster::of(1);
         cluster.create("orders", 2, 1);
         let answer = beat(&mut cluster, 1, true, 1).unwrap();
@@ -393,7 +397,7 @@ mod tests {
     }
 
     #[test]
-    fn a_lone_broker_that_was_killed_leads_again_and_recovers() {
+    fn single_broker_leads_in_recovery_after_unclean_shutdown() {
         let mut cluster = Cluster::of(1);
         cluster.create("orders", 1, 1);
         register(&mut cluster, &registration(1, 556), 20_000).unwrap();
@@ -405,7 +409,7 @@ mod tests {
     }
 
     #[test]
-    fn a_silent_brokers_partitions_go_to_the_others() {
+    fn fencing_moves_partitions_to_other_brokers() {
         let mut cluster = Cluster::of(3);
         cluster.create("orders", 6, 3);
         let decision = fence_broker(&cluster.ctx(), BrokerId(2));
@@ -418,7 +422,7 @@ mod tests {
     }
 
     #[test]
-    fn a_controlled_shutdown_moves_leaders_before_the_broker_goes() {
+    fn controlled_shutdown_moves_leadership_first() {
         let mut cluster = Cluster::of(2);
         cluster.create("orders", 4, 2);
         for id in [1, 2] {
@@ -427,13 +431,16 @@ mod tests {
         let first = beat(&mut cluster, 1, true, 2).unwrap();
         assert!(!first.should_shut_down);
         assert!(cluster.image.topic("orders").unwrap().iter().all(|(_, p)| p.leader == BrokerId(2)));
-        assert!(!beat(&mut cluster, 1, true, 3).unwrap().should_shut_down, "broker 2 has not seen it yet");
+        assert!(
+            !beat(&mut cluster, 1, true, 3).unwrap().should_shut_down,
+            "broker 2 has not replayed the leader changes yet"
+        );
         beat(&mut cluster, 2, false, 4).unwrap();
         assert!(beat(&mut cluster, 1, true, 5).unwrap().should_shut_down);
     }
 
     #[test]
-    fn heartbeats_of_older_incarnations_are_refused() {
+    fn rejects_heartbeat_with_stale_epoch() {
         let cluster = Cluster::of(1);
         let request = BrokerHeartbeatRequest { broker_id: 1, broker_epoch: -7, ..Default::default() };
         let mut sessions = BrokerSessions::new(9_000);

@@ -1,4 +1,4 @@
-//! Client quotas, as they are changed (`ClientQuotaControlManager.java`).
+//! AlterClientQuotas (`ClientQuotaControlManager.java`).
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -11,37 +11,38 @@ use logbus_wire::messages::alter_client_quotas::{
 };
 use logbus_wire::records::metadata::{ClientQuotaRecord, EntityData, MetadataRecord};
 
-/// The kinds of names, in the order in which Java prints them.
+/// Entity types, in the order that Java prints them.
 const KINDS: [&str; 3] = ["client-id", "user", "ip"];
 
-/// The numbers that a quota may have.
+/// Range of values that a quota accepts.
 #[derive(Clone, Copy)]
 enum Number {
-    Whole { most: f64, java: &'static str },
+    Whole { max: f64, java: &'static str },
     Any,
 }
 
-const LONG: Number = Number::Whole { most: i64::MAX as f64, java: "a LONG" };
-const INT: Number = Number::Whole { most: i32::MAX as f64, java: "an INT" };
+const LONG: Number = Number::Whole { max: i64::MAX as f64, java: "a LONG" };
+const INT: Number = Number::Whole { max: i32::MAX as f64, java: "an INT" };
 
-/// Quotas of users and clients (`QuotaConfig.userAndClientQuotaConfigs`).
+/// User and client ID quotas (`QuotaConfig.userAndClientQuotaConfigs`).
 const OF_CLIENTS: [(&str, Number); 4] = [
     ("producer_byte_rate", LONG),
     ("consumer_byte_rate", LONG),
     ("request_percentage", Number::Any),
     ("controller_mutation_rate", Number::Any),
 ];
-/// Quotas of addresses.
+/// IP quotas.
 const OF_ADDRESSES: [(&str, Number); 1] = [("connection_creation_rate", INT)];
 
 fn invalid(text: String) -> Refusal {
     Refusal::new(ErrorCode::InvalidRequest, text)
 }
 
-/// Changes quotas. `unresolved` are the addresses of the request that are none and are no host's name either.
+/// Alters client quotas. `unresolved` holds the request's IP entities that are neither an address nor a resolvable host
+/// name.
 ///
 /// # Errors
-/// POLICY_VIOLATION for a request that would lead to too many records.
+/// POLICY_VIOLATION if the request needs too many records.
 pub fn alter_client_quotas(
     ctx: &Context<'_>,
     request: &AlterClientQuotasRequest,
@@ -57,8 +58,8 @@ pub fn alter_client_quotas(
             is_known |= ops.insert(&op.key, (!op.remove).then_some(op.value)).is_some();
         }
         let outcome = if is_known {
-            // So it is said of an entity that has the same quota twice, too.
-            Err(invalid(format!("Ignoring duplicate entity {}", java(&entity))))
+            // The same message is used for an entity that lists a quota key twice.
+            Err(invalid(format!("Ignoring duplicate entity {}", format_entity(&entity))))
         } else {
             changes(ctx, &entity, &ops, unresolved).map(|mut new| records.append(&mut new))
         };
@@ -82,21 +83,21 @@ pub fn alter_client_quotas(
     Ok(Decision { records, answer }.dry(request.validate_only))
 }
 
-/// Who is meant. Of two names of a kind the last counts.
+/// Returns the entry's quota entity. If an entity type is repeated, the last name wins.
 fn entity_of(entry: &AlterClientQuotasRequestEntryData) -> QuotaEntity {
     let parts = entry.entity.iter().map(|part| (part.entity_type.clone(), part.entity_name.clone()));
     parts.collect::<BTreeMap<String, Option<String>>>().into_iter().collect()
 }
 
-/// `ClientQuotaEntity.toString`.
-fn java(entity: &QuotaEntity) -> String {
+/// Formats an entity as `ClientQuotaEntity.toString` does.
+fn format_entity(entity: &QuotaEntity) -> String {
     let mut parts: Vec<&(String, Option<String>)> = entity.iter().collect();
     parts.sort_by_key(|(kind, _)| KINDS.iter().position(|known| known == kind));
     let part = |(kind, name): &&(String, Option<String>)| format!("{kind}={}", name.as_deref().unwrap_or("null"));
     format!("ClientQuotaEntity(entries={{{}}})", parts.iter().map(part).collect::<Vec<_>>().join(", "))
 }
 
-/// The records that change the quotas of one entity, without those that it has already.
+/// Returns the records that alter one entity's quotas, skipping unchanged values.
 fn changes(
     ctx: &Context<'_>,
     entity: &QuotaEntity,
@@ -128,7 +129,7 @@ fn changes(
     Ok(records)
 }
 
-/// The quotas that an entity may have.
+/// Validates an entity and returns the quota keys that it accepts.
 fn quotas_of(
     entity: &QuotaEntity,
     unresolved: &BTreeSet<String>,
@@ -147,7 +148,7 @@ fn quotas_of(
     match entity.iter().find(|(kind, _)| kind == "ip") {
         None => Ok(&OF_CLIENTS),
         Some(_) if entity.len() > 1 => {
-            // Without the space, as Kafka has it.
+            // The missing space is in Kafka's message too.
             let text = "Invalid quota entity combination, IP entity shouldnot be combined with User or ClientId";
             Err(invalid(text.to_owned()))
         }
@@ -169,7 +170,7 @@ fn check(known: &[(&str, Number)], key: &str, value: f64) -> Result<(), Refusal>
         return Err(invalid(format!("Quota {key} must be greater than 0")));
     }
     match number {
-        Number::Whole { most, java } if value > *most => {
+        Number::Whole { max, java } if value > *max => {
             Err(invalid(format!("Proposed value for {key} is too large for {java}.")))
         }
         Number::Whole { .. } if value % 1.0 > 1e-6 => Err(invalid(format!("{key} cannot be a fractional value."))),
@@ -201,7 +202,7 @@ mod tests {
         }
     }
 
-    /// What is said of each entity, nothing where all is well, and how many records it leads to.
+    /// Returns each entity's error message, if any, and the number of records written.
     fn alter(cluster: &mut Cluster, entries: Vec<AlterClientQuotasRequestEntryData>) -> (Vec<Option<String>>, usize) {
         let request = AlterClientQuotasRequest { entries, validate_only: false };
         let decision = alter_client_quotas(&cluster.ctx(), &request, &BTreeSet::from(["nowhere".to_owned()])).unwrap();
@@ -210,7 +211,7 @@ mod tests {
     }
 
     #[test]
-    fn quotas_are_set_changed_and_taken_away_and_what_holds_already_writes_nothing() {
+    fn sets_alters_and_removes_quotas_and_skips_unchanged_values() {
         let mut cluster = Cluster::of(1);
         let alice = [("user", Some("alice"))];
         let both = [("producer_byte_rate", Some(5.0)), ("request_percentage", Some(0.5))];
@@ -223,7 +224,7 @@ mod tests {
     }
 
     #[test]
-    fn what_makes_no_sense_is_refused_in_kafkas_words() {
+    fn rejects_invalid_quotas_with_kafkas_messages() {
         let (rate, mut cluster) = ([("producer_byte_rate", Some(5.0))], Cluster::of(1));
         let connections = |value| [("connection_creation_rate", Some(value))];
         let alice = [("user", Some("alice"))];
@@ -255,7 +256,7 @@ mod tests {
     }
 
     #[test]
-    fn an_entity_appears_once_and_one_that_is_wrong_does_not_hinder_others() {
+    fn duplicate_entity_fails_without_affecting_others() {
         let (rate, mut cluster) = ([("producer_byte_rate", Some(5.0))], Cluster::of(1));
         let both = [("user", None), ("client-id", Some("c"))];
         let entries = vec![entry(&both, &rate), entry(&both, &rate), entry(&[("user", None)], &[])];

@@ -11,21 +11,21 @@ use logbus_wire::records::metadata::{ClearElrRecord, ConfigRecord, MetadataRecor
 const MIN_ISR: &str = "min.insync.replicas";
 const MAX_VALUE: usize = 32_767;
 
-/// What to do with one setting (`AlterConfigOp.OpType`).
+/// Operation on one config key (`AlterConfigOp.OpType`).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ConfigOp {
-    /// Set it.
+    /// Sets the value.
     Set,
-    /// Take it away, so that the default holds.
+    /// Removes the override, so that the default applies.
     Delete,
-    /// Add to a list.
+    /// Adds values to a list.
     Append,
-    /// Take from a list.
+    /// Removes values from a list.
     Subtract,
 }
 
 impl ConfigOp {
-    /// The operation for its number in a request.
+    /// Returns the operation for a wire code.
     pub const fn from_code(code: i8) -> Option<ConfigOp> {
         match code {
             0 => Some(ConfigOp::Set),
@@ -46,29 +46,29 @@ impl ConfigOp {
     }
 }
 
-/// One setting to change.
+/// A change to one config key.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ConfigEdit {
-    /// Its name.
+    /// Config key.
     pub name: String,
-    /// What to do.
+    /// Operation to apply.
     pub op: ConfigOp,
-    /// The value, for all but `Delete`.
+    /// The value. `Delete` does not use it.
     pub value: Option<String>,
 }
 
-/// What to change on one resource.
+/// Config changes for one resource.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct AlterConfigs {
     /// The resource.
     pub resource: ConfigResource,
-    /// Its settings.
+    /// Changes to apply.
     pub edits: Vec<ConfigEdit>,
-    /// The old API: settings that are not named go away.
+    /// Whether to delete the keys that are not listed, as the legacy AlterConfigs API does.
     pub replace_all: bool,
 }
 
-/// Decides a request to alter configuration; every resource has its own result, in the order asked.
+/// Alters configs and returns one result per resource, in request order.
 pub fn alter_configs(
     ctx: &Context<'_>,
     changes: &[AlterConfigs],
@@ -98,7 +98,7 @@ fn replacing(ctx: &Context<'_>, change: &AlterConfigs) -> Vec<ConfigEdit> {
     change.edits.iter().cloned().chain(gone).collect()
 }
 
-/// The records that carry out `edits` on one resource, after checking the configuration that would result.
+/// Returns the records that apply `edits` to one resource, after validating the resulting config.
 pub(super) fn resource_records(
     ctx: &Context<'_>,
     resource: &ConfigResource,
@@ -116,7 +116,8 @@ pub(super) fn resource_records(
             Some(value) => next.insert(edit.name.clone(), value.clone()),
             None => next.remove(&edit.name),
         };
-        // A broker reloads files that its settings name when a record arrives, even one that changes nothing (KAFKA-14136).
+        // A broker reloads the files named in its config when a record arrives, even if the value is unchanged
+        // (KAFKA-14136).
         if before != after.as_ref() || resource.kind == ConfigKind::Broker {
             records.push(MetadataRecord::ConfigRecord(ConfigRecord {
                 resource_type: resource.kind.code(),
@@ -171,8 +172,8 @@ fn edited(
     Ok(Some(after))
 }
 
-/// Eligible leaders were chosen under the old minimum: when it changes they are chosen anew, and while the feature is on
-/// there is one minimum for the whole cluster.
+/// Clears the ELR when `min.insync.replicas` changes, because it was computed for the old value. While ELR is enabled,
+/// broker-level overrides are rejected and the cluster-level value cannot be removed.
 fn min_isr_changes(
     ctx: &Context<'_>,
     resource: &ConfigResource,
@@ -264,7 +265,7 @@ mod tests {
     }
 
     #[test]
-    fn set_append_subtract_and_delete_do_what_they_say() {
+    fn applies_set_append_subtract_and_delete() {
         let mut cluster = Cluster::of(1);
         cluster.create("t", 1, 1);
         let topic = || ConfigResource::topic("t");
@@ -284,7 +285,7 @@ mod tests {
     }
 
     #[test]
-    fn the_old_api_takes_away_what_it_does_not_name() {
+    fn legacy_api_deletes_unlisted_keys() {
         let mut cluster = Cluster::of(1);
         cluster.create("t", 1, 1);
         let both = vec![edit("retention.ms", ConfigOp::Set, "5"), edit("cleanup.policy", ConfigOp::Set, "compact")];
@@ -295,7 +296,7 @@ mod tests {
     }
 
     #[test]
-    fn what_does_not_exist_cannot_be_configured() {
+    fn rejects_configs_for_unknown_resources() {
         let mut cluster = Cluster::of(1);
         let set = || vec![edit("retention.ms", ConfigOp::Set, "5")];
         let code = |result: Result<(), Refusal>| result.unwrap_err().code;
@@ -312,7 +313,7 @@ mod tests {
     }
 
     #[test]
-    fn a_new_minimum_of_replicas_in_sync_clears_the_eligible_leaders() {
+    fn changing_min_isr_clears_the_elr() {
         let mut cluster = Cluster::of(1);
         cluster.create("t", 1, 1);
         let change = |resource, edits| AlterConfigs { resource, edits, replace_all: false };

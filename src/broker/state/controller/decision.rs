@@ -1,4 +1,4 @@
-//! What every decision of the controller takes and gives.
+//! Input and output types shared by all controller operations.
 
 use std::collections::BTreeMap;
 
@@ -7,37 +7,37 @@ use logbus_model::ErrorCode;
 use logbus_wire::messages::create_topics::CreatableTopicConfigs;
 use logbus_wire::records::metadata::MetadataRecord;
 
-/// How many records one request of a user may lead to (`QuorumController.MAX_RECORDS_PER_USER_OP`): one command must not
-/// fill memory.
+/// Maximum number of records for one user request (`QuorumController.MAX_RECORDS_PER_USER_OP`), so that a single
+/// request cannot exhaust memory.
 pub const MAX_RECORDS: usize = 10_000;
 
-/// A correct no.
+/// An expected error returned to the client, like Kafka's `ApiError`.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{}: {}", code.name(), message.as_deref().unwrap_or_else(|| code.message()))]
 pub struct Refusal {
-    /// The error on the wire.
+    /// Error code.
     pub code: ErrorCode,
-    /// What to tell the client beside the code; `None` leaves the code's own message.
+    /// Error message. `None` uses the default message of the error code.
     pub message: Option<String>,
 }
 
 impl Refusal {
-    /// A refusal with its reason.
+    /// Creates an error with a message.
     pub fn new(code: ErrorCode, message: impl Into<String>) -> Refusal {
         Refusal { code, message: Some(message.into()) }
     }
 
-    /// A refusal that says no more than its code.
+    /// Creates an error without a message.
     pub const fn bare(code: ErrorCode) -> Refusal {
         Refusal { code, message: None }
     }
 
-    /// The refusal of a request that would lead to more than [`MAX_RECORDS`] records.
+    /// Creates the error for a request that needs more than [`MAX_RECORDS`] records.
     pub fn too_large() -> Refusal {
         Refusal::new(ErrorCode::PolicyViolation, "Unable to perform excessively large batch operation.")
     }
 
-    /// The message that Kafka's `ApiError` would carry: the reason, or the code's own text.
+    /// Returns the message, or the error code's default message, as Kafka's `ApiError` does.
     pub fn text(&self) -> String {
         self.message.clone().unwrap_or_else(|| self.code.message().to_owned())
     }
@@ -49,17 +49,17 @@ impl From<ErrorCode> for Refusal {
     }
 }
 
-/// Records to write, and the answer once they are committed.
+/// Records to append, and the response to send once they are committed.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Decision<A> {
-    /// What to append, as one atomic unit.
+    /// Records to append atomically.
     pub records: Vec<MetadataRecord>,
-    /// What to answer then.
+    /// Response to send after the commit.
     pub answer: A,
 }
 
-/// How many offsets a command of `records` records takes: several are wrapped in a transaction's two markers (KIP-868),
-/// because a leader may fall between any two records.
+/// Returns the number of offsets used by an operation with `records` records. Multiple records are wrapped in two
+/// transaction markers (KIP-868), because the leader can fail between any two records.
 pub const fn offsets_taken(records: usize) -> i64 {
     match records {
         0 | 1 => records as i64,
@@ -68,12 +68,12 @@ pub const fn offsets_taken(records: usize) -> i64 {
 }
 
 impl<A> Decision<A> {
-    /// An answer that changes nothing.
+    /// Creates a response without records.
     pub const fn only(answer: A) -> Decision<A> {
         Decision { records: Vec::new(), answer }
     }
 
-    /// The same answer without its records, for requests that only ask whether it would work.
+    /// Drops the records if the request is validate-only.
     #[must_use]
     pub fn dry(mut self, validate_only: bool) -> Decision<A> {
         if validate_only {
@@ -83,12 +83,12 @@ impl<A> Decision<A> {
     }
 }
 
-/// What the table of settings knows and the controller needs. The controller's own room may not read the table.
+/// The controller's view of the config definitions, which this crate cannot depend on.
 pub trait ConfigRules: Send + Sync {
-    /// Whether a resource may have exactly these settings, over those that the image has for brokers.
+    /// Validates a resource's complete set of overrides, on top of the broker configs in the image.
     ///
     /// # Errors
-    /// The refusal to answer, `INVALID_CONFIG` for a bad value.
+    /// Returns the error for the client, `INVALID_CONFIG` for an invalid value.
     fn validate(
         &self,
         image: &MetadataImage,
@@ -96,17 +96,17 @@ pub trait ConfigRules: Send + Sync {
         values: &BTreeMap<String, String>,
     ) -> Result<(), Refusal>;
 
-    /// Whether a setting is a list, so that APPEND and SUBTRACT make sense.
+    /// Returns whether a config is a list, and so supports APPEND and SUBTRACT.
     fn is_list(&self, kind: ConfigKind, name: &str) -> bool;
 
-    /// The value that holds where nobody set one dynamically: from the properties file, or the default.
+    /// Returns the value that applies without a dynamic override: the static config, or the default.
     fn default_value(&self, kind: ConfigKind, name: &str) -> Option<String>;
 
-    /// Every topic setting as it would hold for a topic with these overrides, with sources, sorted by name.
+    /// Returns every effective config of a topic with these overrides, with its source, sorted by name.
     fn topic_configs(&self, image: &MetadataImage, overrides: &BTreeMap<String, String>) -> Vec<CreatableTopicConfigs>;
 }
 
-/// Settings of the controller that requests fall back on.
+/// Controller defaults for values that a request omits.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Defaults {
     /// `num.partitions`.
@@ -115,20 +115,20 @@ pub struct Defaults {
     pub replication_factor: i16,
 }
 
-/// What decisions are made upon.
+/// Inputs to a controller operation.
 #[derive(Clone, Copy)]
 pub struct Context<'a> {
-    /// The newest state, proposals that are not committed yet included.
+    /// Latest metadata, including uncommitted records.
     pub image: &'a MetadataImage,
-    /// The table of settings.
+    /// Config definitions.
     pub rules: &'a dyn ConfigRules,
-    /// Fallbacks.
+    /// Defaults for new topics.
     pub defaults: Defaults,
 }
 
 impl Context<'_> {
-    /// A topic setting as it holds: set on the topic, on all brokers, in the properties file, or by default. (Settings
-    /// of one broker cannot count: replicas on other brokers must agree.)
+    /// Returns a topic's effective config value: the topic override, the cluster-wide default, the static config or the
+    /// built-in default. Per-broker overrides are ignored, because all replicas must agree.
     pub fn topic_setting(&self, topic: &str, name: &str) -> Option<String> {
         let set_on = |resource: &ConfigResource| self.image.config(resource)?.get(name).cloned();
         set_on(&ConfigResource::topic(topic))

@@ -1,4 +1,4 @@
-//! Replicas and the directories they lie in (KIP-858).
+//! Assignment of replicas to log directories (KIP-858).
 
 use super::broker_epoch::check_epoch;
 use super::decision::{Context, Decision, Refusal};
@@ -12,17 +12,17 @@ use logbus_wire::messages::assign_replicas_to_dirs::{
 };
 use logbus_wire::records::metadata::{BrokerRegistrationChangeRecord, MetadataRecord};
 
-/// `IBP_3_7_IV2`: from here on records can name directories.
+/// `IBP_3_7_IV2`, the first `metadata.version` with directory assignments.
 const DIRECTORIES_ASSIGNED: i16 = 17;
-/// `IBP_4_3_IV0`: from here on a broker can keep new replicas from a directory (KIP-1066).
+/// `IBP_4_3_IV0`, the first `metadata.version` with cordoned log directories (KIP-1066).
 const DIRECTORIES_CORDONED: i16 = 30;
 
-/// Decides AssignReplicasToDirs: a broker tells where it has put its replicas. A replica that it puts into a directory
-/// that is offline leaves the in-sync set, and the lead.
+/// Handles AssignReplicasToDirs, in which a broker reports the log directories of its replicas. A replica assigned to
+/// an offline directory leaves the ISR and loses leadership.
 ///
 /// # Errors
-/// 35 while the cluster's `metadata.version` has no directories, 77 when the sender is not the broker it says;
-/// every partition has its own result otherwise.
+/// UNSUPPORTED_VERSION if `metadata.version` does not support directory assignment, and STALE_BROKER_EPOCH if the
+/// sender's epoch does not match its registration. All other errors are per partition.
 pub fn assign_replicas_to_dirs(
     ctx: &Context<'_>,
     request: &AssignReplicasToDirsRequest,
@@ -56,7 +56,8 @@ pub fn assign_replicas_to_dirs(
                     if !online {
                         target.isr.retain(|member| *member != id);
                     }
-                    // A log that its broker gives up will be cut: it may not lead for what it had. The last one keeps that.
+                    // A log reported as lost will be truncated, so its replica must not enter the ELR. The last ISR
+                    // member is exempt.
                     let gives_up = asked.id == DirectoryId::LOST && !target.isr.is_empty();
                     let edit = edits.edit(index, partition, &acceptable);
                     let record = PartitionEdit { unclean_shutdown: gives_up.then_some(id), ..edit }.change(target);
@@ -77,8 +78,8 @@ pub fn assign_replicas_to_dirs(
     Ok(Decision { records, answer })
 }
 
-/// What follows from the directories that a heartbeat names: replicas in newly failed ones leave the in-sync sets and the
-/// lead, and the registration says which are left; cordoned ones are noted.
+/// Returns the records for the log directories in a heartbeat. Replicas in newly failed directories leave the ISR and
+/// lose leadership, and the registration is updated with the remaining and the cordoned directories.
 pub(super) fn heartbeat_directories(
     ctx: &Context<'_>,
     broker: &BrokerRegistration,
@@ -155,8 +156,8 @@ mod tests {
 
     const SECOND: Uuid = Uuid(901);
 
-    /// Brokers 1 and 2; broker 1 has a second directory. `orders` has two partitions on both, led by 1: partition 0 in
-    /// its first directory there, partition 1 in its second.
+    /// Creates brokers 1 and 2, with a second directory on broker 1. `orders` has two partitions on both brokers, led
+    /// by broker 1, with partition 0 in its first directory and partition 1 in its second.
     fn cluster() -> Cluster {
         let mut cluster = Cluster::of(2);
         let broker_epoch = epoch(&cluster, 1);
@@ -220,7 +221,7 @@ mod tests {
     }
 
     #[test]
-    fn a_replica_goes_into_the_directory_that_its_broker_names() {
+    fn assigns_replica_to_the_reported_directory() {
         let mut cluster = cluster();
         let topic = cluster.image.topic_id("orders").unwrap();
         let before = partition(&cluster, 0);
@@ -231,7 +232,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_not_the_brokers_to_put_anywhere_is_refused() {
+    fn rejects_invalid_assignments() {
         let mut cluster = cluster();
         cluster.create("single", 1, 1);
         let (orders, single) = (cluster.image.topic_id("orders").unwrap(), cluster.image.topic_id("single").unwrap());
@@ -253,7 +254,7 @@ mod tests {
     }
 
     #[test]
-    fn a_replica_in_a_directory_that_is_lost_no_longer_leads() {
+    fn replica_in_lost_directory_loses_leadership() {
         let mut cluster = cluster();
         let topic = cluster.image.topic_id("orders").unwrap();
         assert_eq!(assign(&mut cluster, DirectoryId::LOST, topic, 0), ErrorCode::None);
@@ -263,7 +264,7 @@ mod tests {
     }
 
     #[test]
-    fn a_replica_that_is_lost_is_not_eligible_for_what_it_had_unless_it_is_the_last() {
+    fn lost_replica_stays_out_of_elr_unless_it_is_the_last() {
         let mut cluster = cluster();
         cluster.set_topic_config("orders", "min.insync.replicas", "2");
         let topic = cluster.image.topic_id("orders").unwrap();
@@ -274,14 +275,14 @@ mod tests {
         }
         let decision = super::super::fence_broker(&cluster.ctx(), BrokerId(2));
         cluster.apply(&decision.records);
-        assert_eq!(partition(&cluster, 0).leader, BrokerId::NONE, "it may have been cut");
+        assert_eq!(partition(&cluster, 0).leader, BrokerId::NONE, "the log may have been truncated");
         assert_eq!(partition(&cluster, 1).isr.as_slice(), [BrokerId(1)]);
         assign(&mut cluster, DirectoryId::LOST, topic, 1);
-        assert_eq!(partition(&cluster, 1).elr(), [BrokerId(1), BrokerId(2)], "nobody else is there");
+        assert_eq!(partition(&cluster, 1).elr(), [BrokerId(1), BrokerId(2)], "no other replica is in the ISR");
     }
 
     #[test]
-    fn a_failed_directory_costs_its_replicas_the_lead_and_no_others() {
+    fn failed_directory_affects_only_its_own_replicas() {
         let mut cluster = cluster();
         beat(&mut cluster, 1, vec![SECOND], None);
         let (kept, moved) = (partition(&cluster, 0), partition(&cluster, 1));
@@ -290,14 +291,19 @@ mod tests {
         assert_eq!(cluster.image.broker(BrokerId(1)).unwrap().log_dirs, [Uuid(801)]);
         let before = cluster.image.clone();
         beat(&mut cluster, 1, vec![SECOND], None);
-        assert_eq!(cluster.image, before, "it is told once");
+        assert_eq!(cluster.image, before, "a repeated report changes nothing");
         let decision = super::super::fence_broker(&cluster.ctx(), BrokerId(2));
         cluster.apply(&decision.records);
-        assert_eq!(partition(&cluster, 1).leader, BrokerId::NONE, "its last replica in sync is gone, and 1's is lost");
+        assert_eq!(
+            partition(&cluster, 1).leader,
+            BrokerId::NONE,
+            "the last ISR member is fenced, and the replica on broker 1 is lost"
+        );
         assert_eq!(partition(&cluster, 0).leader, BrokerId(1));
     }
 
-    /// `single` with its only replica in the second directory of broker 1, which starts again, with the directories `dirs`.
+    /// Creates topic `single` with its only replica in broker 1's second directory, then restarts the broker with
+    /// `dirs`.
     fn only_replica_after_a_start_with(dirs: &[Uuid], elr: bool) -> Cluster {
         let mut cluster = cluster();
         if !elr {
@@ -335,7 +341,7 @@ mod tests {
     }
 
     #[test]
-    fn a_replica_whose_directory_did_not_come_back_leads_under_no_rule_until_it_does() {
+    fn replica_in_missing_directory_is_not_elected_until_it_returns() {
         for elr in [true, false] {
             let mut cluster = only_replica_after_a_start_with(&[Uuid(801)], elr);
             cluster.set_topic_config("single", "unclean.leader.election.enable", "true");
@@ -353,7 +359,7 @@ mod tests {
     }
 
     #[test]
-    fn the_only_replica_begins_anew_in_another_directory_when_it_is_given_up_by_name() {
+    fn explicit_unclean_election_recreates_the_only_replica() {
         for elr in [true, false] {
             let mut cluster = only_replica_after_a_start_with(&[Uuid(801)], elr);
             elect(&mut cluster, Some("single"));
@@ -364,7 +370,7 @@ mod tests {
     }
 
     #[test]
-    fn a_broker_that_is_down_may_come_back_with_the_directory_of_its_only_replica() {
+    fn only_replica_is_not_recreated_while_its_broker_is_down() {
         for elr in [true, false] {
             let mut cluster = only_replica_after_a_start_with(&[Uuid(801), SECOND], elr);
             let decision = super::super::fence_broker(&cluster.ctx(), BrokerId(1));
@@ -377,7 +383,7 @@ mod tests {
     }
 
     #[test]
-    fn a_replica_that_others_may_have_is_not_given_up_for_its_lost_directory() {
+    fn lost_replica_is_not_recreated_if_other_replicas_exist() {
         let mut cluster = cluster();
         let decision = super::super::fence_broker(&cluster.ctx(), BrokerId(2));
         cluster.apply(&decision.records);
@@ -388,7 +394,7 @@ mod tests {
     }
 
     #[test]
-    fn cordoned_directories_are_noted_when_they_change() {
+    fn records_cordoned_directories_only_on_change() {
         let mut cluster = cluster();
         let cordoned = |cluster: &Cluster| cluster.image.broker(BrokerId(1)).unwrap().cordoned_log_dirs.clone();
         beat(&mut cluster, 1, vec![], Some(vec![SECOND]));

@@ -1,14 +1,14 @@
-//! What the edits of one topic's partitions have in common.
+//! Per-topic inputs to partition changes.
 
 use super::decision::Context;
 use super::elections::{Acceptable, Election, PartitionEdit};
 use crate::metadata::{ELR_FEATURE, MetadataImage, PartitionImage, TopicImage};
 use logbus_model::{BrokerId, PartitionId, Uuid};
 
-/// `IBP_3_6_IV0`: from here on no broker needs a new leader epoch when an in-sync set shrinks.
+/// `IBP_3_6_IV0`, the first `metadata.version` that does not bump the leader epoch when the ISR shrinks.
 const NO_EPOCH_ON_SHRINK: i16 = 12;
 
-/// Whether the directory of a broker's replica is online; `false` also for a broker that has no replica.
+/// Returns whether a broker has a replica of the partition in an online log directory.
 pub(super) fn is_online(image: &MetadataImage, partition: &PartitionImage, id: BrokerId) -> bool {
     match (image.broker(id), partition.directory_of(id)) {
         (Some(broker), Some(directory)) => broker.has_online_dir(directory),
@@ -16,7 +16,7 @@ pub(super) fn is_online(image: &MetadataImage, partition: &PartitionImage, id: B
     }
 }
 
-/// Whether a broker may lead a partition: it is active, and the directory of its replica online.
+/// Returns whether a broker may lead a partition: it is active, and its replica's log directory is online.
 pub(super) fn may_lead(image: &MetadataImage, partition: &PartitionImage, id: BrokerId) -> bool {
     image.is_active(id) && is_online(image, partition, id)
 }
@@ -26,7 +26,7 @@ pub(super) fn configured_min_isr(ctx: &Context<'_>, topic: &str) -> usize {
     ctx.topic_setting(topic, "min.insync.replicas").and_then(|v| v.trim().parse().ok()).unwrap_or(1)
 }
 
-/// The rules under which partitions of one topic are edited.
+/// Topic config and feature flags that govern changes to the topic's partitions.
 pub(super) struct TopicEdits {
     topic: Uuid,
     min_isr: usize,
@@ -36,11 +36,11 @@ pub(super) struct TopicEdits {
 }
 
 impl TopicEdits {
-    /// Reads the topic's settings.
+    /// Reads the topic's config.
     pub(super) fn of(ctx: &Context<'_>, topic: &TopicImage) -> TopicEdits {
         let name = topic.name.as_str();
         let wanted = configured_min_isr(ctx, name);
-        // A minimum beyond the number of replicas would keep every partition under it for ever.
+        // A minimum above the replication factor would leave every partition under min ISR permanently.
         let replicas = topic.partitions.first().map_or(usize::MAX, |partition| partition.replicas.len());
         TopicEdits {
             topic: topic.id,
@@ -51,12 +51,12 @@ impl TopicEdits {
         }
     }
 
-    /// Whether the topic's leaders may be elected at the price of records.
+    /// Returns whether the topic allows unclean leader election.
     pub(super) const fn unclean(&self) -> bool {
         self.unclean
     }
 
-    /// An edit of one partition; elections are as unclean as the topic allows.
+    /// Starts a change to one partition, with unclean election if the topic allows it.
     pub(super) fn edit<'a>(
         &self,
         index: PartitionId,

@@ -1,4 +1,4 @@
-//! What becomes of a partition when its replicas come, go and move (`PartitionChangeBuilder`).
+//! Leader election and ISR, ELR and replica changes for one partition (`PartitionChangeBuilder`).
 
 use smallvec::SmallVec;
 
@@ -6,40 +6,40 @@ use crate::metadata::{DirectoryId, PartitionImage, RecoveryState, Replicas};
 use logbus_model::{BrokerId, PartitionId, Uuid};
 use logbus_wire::records::metadata::PartitionChangeRecord;
 
-/// How hard to try to find a leader.
+/// Type of leader election.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Default)]
 pub enum Election {
-    /// Keep the leader if it can stay; else anyone in sync (or eligible, KIP-966).
+    /// Keeps the current leader if possible, otherwise elects from the ISR or the ELR (KIP-966).
     #[default]
     Online,
-    /// As `Online`, and else any live replica, at the price of records (`unclean.leader.election.enable`).
+    /// Like `Online`, but falls back to any live replica, which can lose records (`unclean.leader.election.enable`).
     Unclean,
-    /// Prefer the first replica.
+    /// Prefers the first replica.
     Preferred,
 }
 
-/// Says of a partition whether a broker may lead it.
+/// Predicate for whether a broker may lead a partition.
 pub type Acceptable<'a> = dyn Fn(&PartitionImage, BrokerId) -> bool + 'a;
 
-/// What somebody wants a partition to become, before elections and finished reassignments have their say.
+/// Desired state of a partition, before leader election and reassignment completion are applied.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Target {
     /// In-sync replicas.
     pub isr: Replicas,
-    /// Replicas, those that a reassignment takes away included.
+    /// All replicas, including those being removed.
     pub replicas: Replicas,
-    /// Replicas that a reassignment takes away.
+    /// Replicas being removed by a reassignment.
     pub removing: Replicas,
-    /// Replicas that a reassignment adds.
+    /// Replicas being added by a reassignment.
     pub adding: Replicas,
-    /// Whether the leader came from the in-sync set.
+    /// Leader recovery state.
     pub recovery: RecoveryState,
-    /// Directories of replicas that are new, or that move from one to another.
+    /// Log directories of new or moved replicas.
     pub directories: SmallVec<[(BrokerId, Uuid); 1]>,
 }
 
 impl Target {
-    /// The partition as it is.
+    /// Returns the partition's current state.
     pub fn of(partition: &PartitionImage) -> Target {
         Target {
             isr: partition.isr.clone(),
@@ -73,26 +73,26 @@ impl Target {
     }
 }
 
-/// An edit of one partition: the partition, the rules of its topic, and who may lead.
+/// Builder for a change to one partition (`PartitionChangeBuilder`).
 pub struct PartitionEdit<'a> {
-    /// Topic id.
+    /// Topic ID.
     pub topic: Uuid,
     /// Partition index.
     pub index: PartitionId,
-    /// The partition as it is.
+    /// Current state of the partition.
     pub partition: &'a PartitionImage,
     /// Whether a broker may lead.
     pub acceptable: &'a Acceptable<'a>,
-    /// `min.insync.replicas` of the topic, but no more than it has replicas.
+    /// The topic's `min.insync.replicas`, capped at its replication factor.
     pub min_isr: usize,
-    /// Whether `eligible.leader.replicas.version` is on.
+    /// Whether `eligible.leader.replicas.version` is enabled.
     pub elr_enabled: bool,
-    /// Whether brokers may still be about that need a new leader epoch when the in-sync set shrinks: those of a
-    /// `metadata.version` before 3.6 (KAFKA-15021).
+    /// Whether an ISR shrink must bump the leader epoch, as brokers need with a `metadata.version` before 3.6
+    /// (KAFKA-15021).
     pub epoch_on_shrink: bool,
-    /// How hard to try.
+    /// Type of election.
     pub election: Election,
-    /// A broker that came back without having closed its logs: it may have lost what it had in sync.
+    /// A broker that restarted after an unclean shutdown, and so may have lost committed records.
     pub unclean_shutdown: Option<BrokerId>,
 }
 
@@ -101,14 +101,13 @@ fn numbers(ids: &[BrokerId]) -> Vec<i32> {
 }
 
 impl PartitionEdit<'_> {
-    /// The record that brings the partition to the in-sync set `target_isr` with the best leader for it; nothing when it
-    /// is as it should be.
+    /// Returns the record that sets the ISR to `target_isr` and elects the best leader, or `None` if nothing changes.
     pub fn record(&self, target_isr: Replicas) -> Option<PartitionChangeRecord> {
         self.change(Target { isr: target_isr, ..Target::of(self.partition) })
     }
 
-    /// The record that brings the partition to `target`, with the best leader for it and without a reassignment that is
-    /// done; nothing when it is as it should be.
+    /// Returns the record that applies `target`, elects the best leader and completes a finished reassignment, or
+    /// `None` if nothing changes.
     pub fn change(&self, mut target: Target) -> Option<PartitionChangeRecord> {
         let before = self.partition;
         let unchanged = PartitionChangeRecord {
@@ -136,7 +135,7 @@ impl PartitionEdit<'_> {
                 }
             }
         } else if !before.replicas.iter().all(|id| target.replicas.contains(id)) {
-            // Whoever is no replica any more must not be taken for one by its old leader epoch.
+            // Bump the leader epoch to fence the removed replicas.
             record.leader = before.leader.get();
         }
         if forced_isr || !self.elr_enabled {
@@ -145,7 +144,7 @@ impl PartitionEdit<'_> {
         if *elr != *before.elr() {
             record.eligible_leader_replicas = Some(numbers(&elr));
         }
-        // Without ELR the last in-sync replica stays in the set, leader or not: it is all there is.
+        // Without ELR the last replica stays in the ISR even if it is not the leader, because it is the only candidate.
         if forced_isr || ((!target.isr.is_empty() || self.elr_enabled) && target.isr != before.isr) {
             record.isr = Some(numbers(&target.isr));
         }
@@ -161,7 +160,8 @@ impl PartitionEdit<'_> {
         (record != unchanged).then_some(record)
     }
 
-    /// Who left the in-sync set while it was, or fell, below the minimum, and is known to have everything committed.
+    /// Returns the new ELR: replicas that left the ISR while it was, or fell, below min ISR, and so have every
+    /// committed record.
     fn target_elr(&self, target: &Target) -> Replicas {
         if !self.elr_enabled || target.isr.len() >= self.min_isr {
             return if self.elr_enabled { Replicas::new() } else { self.partition.elr().into() };
@@ -192,7 +192,8 @@ impl PartitionEdit<'_> {
         if let Some(id) = target.replicas.iter().copied().find(|id| may_lead(*id)) {
             return (id, false);
         }
-        // Nobody in sync is left: the last leader has what anyone has, once it is back (KIP-966's balanced recovery).
+        // The ISR and ELR are empty. The last known leader has the most complete log, so elect it once it is back
+        // (balanced recovery in KIP-966).
         if self.elr_enabled
             && elr.is_empty()
             && isr.is_empty()
@@ -283,7 +284,7 @@ mod tests {
     }
 
     #[test]
-    fn the_next_replica_in_sync_takes_over() {
+    fn elects_the_next_isr_member() {
         let partition = partition(&[1, 2, 3], &[1, 2], 1);
         let record = edit(&partition, &|_, id| id != BrokerId(1)).record(ids(&[2])).unwrap();
         assert_eq!((record.leader, record.isr), (2, Some(vec![2])));
@@ -291,7 +292,7 @@ mod tests {
     }
 
     #[test]
-    fn the_last_replica_in_sync_becomes_eligible_and_leads_again_when_it_is_back() {
+    fn last_isr_member_joins_elr_and_is_elected_on_return() {
         let before = partition(&[1], &[1], 1);
         let down = edit(&before, &|_, _| false).record(ids(&[])).unwrap();
         assert_eq!((down.leader, down.isr.as_deref()), (-1, Some(&[][..])));
@@ -307,7 +308,7 @@ mod tests {
     }
 
     #[test]
-    fn after_an_unclean_shutdown_the_last_leader_leads_but_must_recover() {
+    fn last_known_leader_recovers_after_unclean_shutdown() {
         let before = partition(&[1], &[1], 1);
         let lost = PartitionEdit { unclean_shutdown: Some(BrokerId(1)), ..edit(&before, &|_, _| false) };
         let record = lost.record(ids(&[])).unwrap();
@@ -321,14 +322,14 @@ mod tests {
     }
 
     #[test]
-    fn without_elr_the_last_replica_stays_in_the_set() {
+    fn last_replica_stays_in_isr_without_elr() {
         let before = partition(&[1], &[1], 1);
         let down = PartitionEdit { elr_enabled: false, ..edit(&before, &|_, _| false) }.record(ids(&[])).unwrap();
         assert_eq!((down.leader, down.isr), (-1, None));
     }
 
     #[test]
-    fn an_unclean_election_is_held_only_where_it_is_allowed() {
+    fn unclean_election_runs_only_if_enabled() {
         let exceptions = Exceptions { elr: ids(&[1]), ..Exceptions::default() }.boxed();
         let before = PartitionImage { exceptions, ..partition(&[1, 2], &[], -1) };
         let only_two = |_: &PartitionImage, id: BrokerId| id == BrokerId(2);
@@ -339,13 +340,13 @@ mod tests {
     }
 
     #[test]
-    fn a_partition_that_is_as_it_should_be_yields_no_record() {
+    fn unchanged_partition_yields_no_record() {
         let partition = partition(&[1, 2], &[1, 2], 1);
         assert_eq!(edit(&partition, &|_, _| true).record(ids(&[1, 2])), None);
     }
 
     #[test]
-    fn a_preferred_election_moves_the_lead_to_the_first_replica() {
+    fn preferred_election_picks_the_first_replica() {
         let partition = partition(&[1, 2], &[1, 2], 2);
         let preferred = PartitionEdit { election: Election::Preferred, ..edit(&partition, &|_, _| true) };
         assert_eq!(preferred.record(ids(&[1, 2])).unwrap().leader, 1);

@@ -1,4 +1,4 @@
-//! Levels of features go up and down (KIP-584, KIP-778, KIP-1022; `FeatureControlManager`).
+//! Feature upgrades and downgrades (KIP-584, KIP-778, KIP-1022; `FeatureControlManager`).
 
 use std::collections::BTreeMap;
 
@@ -14,31 +14,31 @@ use logbus_wire::records::metadata::{ConfigRecord, FeatureLevelRecord, MetadataR
 
 const MIN_ISR: &str = "min.insync.replicas";
 
-/// `IBP_3_7_IV0`: from here on controllers register (KIP-919), so that what they support is known.
+/// `IBP_3_7_IV0`, the first `metadata.version` in which controllers register their supported features (KIP-919).
 const CONTROLLERS_REGISTER: i16 = 15;
 
-/// Levels of `metadata.version` that brought records or fields of their own (`MetadataVersion.didMetadataChange`): going
-/// back over one might lose what stands in them.
+/// Levels of `metadata.version` that added records or fields (`MetadataVersion.didMetadataChange`). A downgrade across
+/// one of them could lose metadata.
 const CHANGED_METADATA: [i16; 10] = [8, 11, 13, 14, 15, 17, 23, 30, 32, 33];
 
-/// Which level of another feature a feature's level needs (`FeatureVersion.dependencies`).
+/// Feature dependencies as (feature, level, required feature, required level) (`FeatureVersion.dependencies`).
 const DEPENDENCIES: [(&str, i16, &str, i16); 2] =
     [(ELR_FEATURE, 1, METADATA_VERSION_FEATURE, 23), (KRAFT_FEATURE, 1, METADATA_VERSION_FEATURE, 21)];
 
-/// What the controller knows of the quorum when it decides upon features.
+/// Quorum state needed to validate feature updates.
 #[derive(Clone, Copy, Debug)]
 pub struct QuorumFacts<'a> {
     /// This controller.
     pub node: BrokerId,
     /// All voters.
     pub voters: &'a [BrokerId],
-    /// The level of `kraft.version`.
+    /// Current level of `kraft.version`.
     pub kraft_version: i16,
-    /// Why the log cannot name the voters yet, which is what level 1 of it means.
+    /// The reason, if any, why the voter set cannot be written to the log yet, as `kraft.version` 1 requires.
     pub unnamed: Option<&'a str>,
 }
 
-/// Which way somebody wants a level to go (`FeatureUpdate.UpgradeType`).
+/// Direction of a feature update (`FeatureUpdate.UpgradeType`).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Way {
     Up,
@@ -58,7 +58,7 @@ impl Way {
     }
 }
 
-/// Decides UpdateFeatures: all of it, or nothing when one level cannot be.
+/// Handles UpdateFeatures. If one update is invalid, none is applied.
 pub fn update_features(
     ctx: &Context<'_>,
     quorum: &QuorumFacts<'_>,
@@ -106,7 +106,7 @@ fn records(
     for (name, update) in updates {
         let level = update.max_version_level;
         check(ctx.image, quorum, update, &level_after)?;
-        // Control records hold the level of kraft.version: the quorum writes them itself.
+        // The level of kraft.version is stored in control records, which the Raft layer writes.
         if *name != KRAFT_FEATURE {
             let record = FeatureLevelRecord { name: (*name).to_owned(), feature_level: level };
             records.push(MetadataRecord::FeatureLevelRecord(record));
@@ -185,8 +185,8 @@ fn check_metadata_version(now: i16, level: i16, way: Way) -> Result<(), Refusal>
     Err(Refusal::new(ErrorCode::InvalidUpdateVersion, text))
 }
 
-/// Why some node of the cluster could not live with the level; asked of this controller, the brokers, and the other
-/// controllers, in this order.
+/// Returns the reason why some node does not support the level. Checks this controller, then the brokers, then the
+/// other controllers.
 fn not_supported(image: &MetadataImage, quorum: &QuorumFacts<'_>, name: &str, level: i16) -> Option<String> {
     let judge = |who: String, min: i16, max: i16| {
         if (min..=max).contains(&level) {
@@ -223,8 +223,8 @@ fn not_supported(image: &MetadataImage, quorum: &QuorumFacts<'_>, name: &str, le
     unknown.map(|id| format!("controller {id} has not registered, and may not support this feature"))
 }
 
-/// KIP-966 wants one minimum in-sync set for all brokers: it is written down for the whole cluster, and taken from single
-/// brokers (`ConfigurationControlManager.maybeGenerateElrSafetyRecords`).
+/// Sets `min.insync.replicas` at cluster level and removes per-broker overrides, because KIP-966 requires the same
+/// value on all brokers (`ConfigurationControlManager.maybeGenerateElrSafetyRecords`).
 fn one_minimum(ctx: &Context<'_>, records: &mut Vec<MetadataRecord>) {
     let set = |resource_name: String, value: Option<String>| {
         let resource_type = ConfigKind::Broker.code();

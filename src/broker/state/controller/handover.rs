@@ -1,4 +1,4 @@
-//! What becomes of a broker's partitions when it goes, and of leaderless ones when it comes.
+//! Partition changes when a broker is fenced, shuts down or is unfenced.
 
 use super::decision::Context;
 use super::edits::{TopicEdits, is_online, may_lead};
@@ -7,21 +7,21 @@ use crate::metadata::{ELR_FEATURE, PartitionImage};
 use logbus_model::BrokerId;
 use logbus_wire::records::metadata::MetadataRecord;
 
-/// How a broker leaves its in-sync sets and leaderships.
+/// Reason why a broker leaves its ISRs and gives up leadership.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Departure {
-    /// It is fenced or forgotten.
+    /// The broker is fenced or unregistered.
     Fenced,
-    /// It asked to go in good order.
+    /// The broker requested a controlled shutdown.
     ControlledShutdown,
-    /// A new incarnation of it registers.
+    /// A new incarnation of the broker registered.
     Replaced {
-        /// Whether the old one had closed its logs.
+        /// Whether the previous incarnation shut down cleanly.
         clean: bool,
     },
 }
 
-/// Takes a broker out of the in-sync sets it stands in, and gives what it led to others.
+/// Removes a broker from all ISRs and elects new leaders for the partitions that it led.
 pub(super) fn handover(ctx: &Context<'_>, id: BrokerId, how: Departure) -> Vec<MetadataRecord> {
     let lost = how == Departure::Replaced { clean: false } && ctx.image.features().level(ELR_FEATURE) > 0;
     let acceptable = |partition: &PartitionImage, other: BrokerId| other != id && may_lead(ctx.image, partition, other);
@@ -42,7 +42,7 @@ pub(super) fn handover(ctx: &Context<'_>, id: BrokerId, how: Departure) -> Vec<M
     records
 }
 
-/// Leaders for the partitions that have none, now that `id` is unfenced.
+/// Elects leaders for leaderless partitions after broker `id` is unfenced.
 pub(super) fn elect_leaderless(ctx: &Context<'_>, id: BrokerId) -> Vec<MetadataRecord> {
     let acceptable = |partition: &PartitionImage, other: BrokerId| {
         (other == id && is_online(ctx.image, partition, other)) || may_lead(ctx.image, partition, other)
@@ -71,7 +71,7 @@ mod tests {
     use crate::metadata::MetadataChanges;
 
     #[test]
-    #[ignore = "a measurement: cargo test --release --lib fail_over -- --ignored --nocapture"]
+    #[ignore = "benchmark: cargo test --release --lib fail_over -- --ignored --nocapture"]
     fn fail_over_of_ten_thousand_partitions_is_decided_within_a_second() {
         let mut cluster = Cluster::of(3);
         for topic in 0..10 {
@@ -97,7 +97,7 @@ mod tests {
         assert_eq!(led(&cluster, 2), 0);
         cluster.unfence(2);
         let began = Instant::now();
-        assert!(balance_leaders(&cluster.ctx()).records.is_empty(), "2 is in sync nowhere yet");
-        println!("nothing to balance found in {:?}", began.elapsed());
+        assert!(balance_leaders(&cluster.ctx()).records.is_empty(), "broker 2 is not in any ISR yet");
+        println!("balance check without elections took {:?}", began.elapsed());
     }
 }

@@ -1,4 +1,4 @@
-//! Elections that somebody asks for, and those that the controller holds by itself from time to time.
+//! ElectLeaders, and the controller's periodic preferred and unclean elections.
 
 use smallvec::smallvec;
 
@@ -13,20 +13,20 @@ use logbus_wire::messages::elect_leaders::{
 };
 use logbus_wire::records::metadata::{MetadataRecord, PartitionChangeRecord};
 
-/// How many elections one look at the balance may hold (`QuorumController.MAX_ELECTIONS_PER_IMBALANCE`): the next look
-/// follows at once when there are more.
+/// Maximum number of elections per balance check (`QuorumController.MAX_ELECTIONS_PER_IMBALANCE`). If more are needed,
+/// the next check runs immediately.
 pub const MAX_ELECTIONS: usize = 1_000;
 
 fn has_preferred_leader(partition: &PartitionImage) -> bool {
     partition.replicas.first() == Some(&partition.leader)
 }
 
-/// Decides an ElectLeaders request (KIP-460). When it names no partitions, all of them take part, and those that need no
-/// election are left out of the answer.
+/// Handles an ElectLeaders request (KIP-460). A request without partitions covers all of them, and its response omits
+/// those that need no election.
 ///
 /// # Errors
-/// `INVALID_REQUEST` for a kind of election that does not exist, `POLICY_VIOLATION` for more elections than one request
-/// may hold; every partition has its own result otherwise.
+/// `INVALID_REQUEST` for an unknown election type, and `POLICY_VIOLATION` if the request needs too many records. All
+/// other errors are per partition.
 pub fn elect_leaders(
     ctx: &Context<'_>,
     request: &ElectLeadersRequest,
@@ -66,8 +66,8 @@ pub fn elect_leaders(
     Ok(Decision { records, answer })
 }
 
-/// The answer to a request that is refused as a whole. Version 0 has no error for that, and no version a text, so that every
-/// partition named carries both (`ElectLeadersRequest.getErrorResponse`).
+/// Builds the response for a request that fails as a whole. Version 0 has no top-level error code and no version has a
+/// top-level message, so every requested partition carries both (`ElectLeadersRequest.getErrorResponse`).
 pub fn no_elections(asked: Vec<TopicPartitions>, refusal: &Refusal) -> ElectLeadersResponse {
     let error_code = refusal.code.code();
     let result = |partition_id| PartitionResult { partition_id, error_code, error_message: Some(refusal.text()) };
@@ -78,12 +78,12 @@ pub fn no_elections(asked: Vec<TopicPartitions>, refusal: &Refusal) -> ElectLead
     ElectLeadersResponse { error_code, replica_election_results: results.collect(), ..ElectLeadersResponse::default() }
 }
 
-/// Elections in one topic.
+/// Runs elections for the partitions of one topic.
 struct Voters<'a> {
     ctx: &'a Context<'a>,
     name: &'a str,
     topic: Option<&'a TopicImage>,
-    /// Whether somebody asked for these very partitions.
+    /// Whether the request listed the partitions explicitly.
     by_name: bool,
     edits: Option<TopicEdits>,
 }
@@ -122,7 +122,7 @@ impl<'a> Voters<'a> {
         }
         let image = self.ctx.image;
         let acceptable = |partition: &PartitionImage, id: BrokerId| may_lead(image, partition, id);
-        // Most partitions of a large request need no election: the topic's settings are looked up for the first that does.
+        // Most partitions in a large request need no election, so read the topic config lazily.
         let edits = self.edits.get_or_insert_with(|| TopicEdits::of(self.ctx, topic));
         let edit = PartitionEdit { election, ..edits.edit(index, partition, &acceptable) };
         let record = edit.record(partition.isr.clone());
@@ -132,9 +132,8 @@ impl<'a> Voters<'a> {
     }
 }
 
-/// Has the only replica of a partition begin with an empty log where the directory of its log is lost: whoever asks for an
-/// unclean election of this very partition gives up what cannot be had. With more replicas, one of the others may come back
-/// with the records.
+/// Recreates a partition's only replica with an empty log when its log directory is lost. An explicit unclean election
+/// of the partition accepts that data loss. With more than one replica, another one may still return with the records.
 fn begin_anew(
     image: &MetadataImage,
     edits: &TopicEdits,
@@ -143,7 +142,7 @@ fn begin_anew(
 ) -> Option<PartitionChangeRecord> {
     let [only] = *partition.replicas else { return None };
     if !image.is_active(only) {
-        // It may come back with the directory.
+        // The broker may restart with the directory.
         return None;
     }
     let acceptable = |_: &PartitionImage, id: BrokerId| image.is_active(id);
@@ -156,8 +155,8 @@ fn begin_anew(
     PartitionEdit { election: Election::Unclean, unclean_shutdown: Some(only), ..edit }.change(target)
 }
 
-/// Holds up to [`MAX_ELECTIONS`] elections by `election` in the partitions that `wants` picks out of topics that
-/// `takes_part` lets in; the answer says whether more may be to do.
+/// Runs up to [`MAX_ELECTIONS`] elections on the partitions that match `needs_election`, in the topics that match
+/// `topic_filter`. The result is `true` if more may be needed.
 fn sweep(
     ctx: &Context<'_>,
     election: Election,
@@ -185,15 +184,14 @@ fn sweep(
     Decision { records, answer: false }
 }
 
-/// Gives the lead back to preferred replicas that can take it (`auto.leader.rebalance.enable`). The answer says whether
-/// there may be more to do.
+/// Moves leadership back to preferred replicas where possible (`auto.leader.rebalance.enable`). The result is `true` if
+/// more elections may be needed.
 pub fn balance_leaders(ctx: &Context<'_>) -> Decision<bool> {
     sweep(ctx, Election::Preferred, |partition| !has_preferred_leader(partition), |_| true)
 }
 
-/// Finds leaders for partitions that have none, at the price of records, where the topic allows it
-/// (`unclean.leader.election.enable`, set perhaps after the leader was lost). The answer says whether there may be more
-/// to do.
+/// Runs unclean elections for leaderless partitions whose topic has `unclean.leader.election.enable`, which may have
+/// been set after the leader was lost. The result is `true` if more elections may be needed.
 pub fn elect_unclean_leaders(ctx: &Context<'_>) -> Decision<bool> {
     sweep(ctx, Election::Unclean, |partition| partition.leader == BrokerId::NONE, TopicEdits::unclean)
 }
@@ -206,7 +204,7 @@ mod tests {
     use crate::metadata::RecoveryState;
     use logbus_model::Uuid;
 
-    /// `orders` with `partitions` partitions on brokers 1 and 2, all in sync and led by 2.
+    /// Creates `orders` with `partitions` partitions: replicas and ISR 1,2, leader 2.
     fn led_by_the_second(partitions: i32) -> Cluster {
         let mut cluster = Cluster::of(2);
         cluster.create("orders", partitions, 1);
@@ -248,7 +246,7 @@ mod tests {
     }
 
     #[test]
-    fn preferred_leaders_lead_once_they_are_asked_for() {
+    fn elects_preferred_leaders_on_request() {
         let mut cluster = led_by_the_second(2);
         assert_eq!(ask(&mut cluster, 0, Some(&[("orders", 1)])), [(1, ErrorCode::None)]);
         assert_eq!((leader(&cluster, 0), leader(&cluster, 1)), (2, 1));
@@ -258,7 +256,7 @@ mod tests {
     }
 
     #[test]
-    fn all_partitions_are_meant_by_none_and_those_that_need_nothing_are_left_out() {
+    fn null_partitions_elects_all_and_omits_unneeded() {
         let mut cluster = led_by_the_second(3);
         assert_eq!(ask(&mut cluster, 0, Some(&[("orders", 1)])), [(1, ErrorCode::None)]);
         assert_eq!(ask(&mut cluster, 0, None), [(0, ErrorCode::None), (2, ErrorCode::None)]);
@@ -266,7 +264,7 @@ mod tests {
     }
 
     #[test]
-    fn an_unclean_election_is_held_for_those_without_a_leader_only() {
+    fn unclean_election_applies_only_to_leaderless_partitions() {
         let mut cluster = led_by_the_second(1);
         assert_eq!(ask(&mut cluster, 1, Some(&[("orders", 0)])), [(0, ErrorCode::ElectionNotNeeded)]);
         fence(&mut cluster, 1);
@@ -274,7 +272,7 @@ mod tests {
         assert_eq!(leader(&cluster, 0), -1);
         assert_eq!(ask(&mut cluster, 1, Some(&[("orders", 0)])), [(0, ErrorCode::EligibleLeadersNotAvailable)]);
         cluster.unfence(1);
-        assert_eq!(leader(&cluster, 0), -1, "1 was not the last in sync");
+        assert_eq!(leader(&cluster, 0), -1, "broker 1 was not the last ISR member");
         assert_eq!(ask(&mut cluster, 1, None), [(0, ErrorCode::None)]);
         let partition = cluster.image.partition("orders", 0).unwrap();
         assert_eq!((partition.leader, partition.recovery), (BrokerId(1), RecoveryState::Recovering));
@@ -282,7 +280,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_not_there_is_named() {
+    fn reports_unknown_partitions_and_election_types() {
         let mut cluster = led_by_the_second(1);
         let unknown = ErrorCode::UnknownTopicOrPartition;
         assert_eq!(ask(&mut cluster, 0, Some(&[("orders", 9), ("nowhere", 0)])), [(9, unknown), (0, unknown)]);
@@ -292,7 +290,7 @@ mod tests {
     }
 
     #[test]
-    fn the_balance_is_restored_in_pieces_and_only_where_it_can_be() {
+    fn balances_leaders_in_batches_where_possible() {
         let mut cluster = led_by_the_second(MAX_ELECTIONS as i32 + 3);
         let decision = balance_leaders(&cluster.ctx());
         assert_eq!((decision.records.len(), decision.answer), (MAX_ELECTIONS, true));
@@ -301,11 +299,15 @@ mod tests {
         assert_eq!((decision.records.len(), decision.answer), (3, false));
         cluster.apply(&decision.records);
         fence(&mut cluster, 1);
-        assert_eq!(balance_leaders(&cluster.ctx()), Decision::only(false), "nobody can go back to a fenced broker");
+        assert_eq!(
+            balance_leaders(&cluster.ctx()),
+            Decision::only(false),
+            "leadership cannot return to a fenced broker"
+        );
     }
 
     #[test]
-    fn topics_that_allow_it_get_unclean_leaders_in_time() {
+    fn periodic_unclean_election_follows_topic_config() {
         let mut cluster = led_by_the_second(1);
         fence(&mut cluster, 1);
         fence(&mut cluster, 2);

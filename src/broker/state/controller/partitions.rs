@@ -1,4 +1,4 @@
-//! New partitions: of new topics, and of old ones that grow.
+//! Partition creation, for new topics and for CreatePartitions.
 
 use std::collections::BTreeMap;
 
@@ -25,7 +25,8 @@ pub(super) fn active_of(image: &MetadataImage, replicas: &Replicas) -> Replicas 
     replicas.iter().copied().filter(|id| image.is_active(*id)).collect()
 }
 
-/// The directory that a new replica on `broker` begins with: its only one where there is no choice, else its own to make.
+/// Returns the initial log directory of a new replica: the broker's only directory, or `UNASSIGNED` to let the broker
+/// choose.
 pub(super) fn default_directory(image: &MetadataImage, broker: BrokerId) -> Uuid {
     match image.broker(broker).map(|b| b.log_dirs.as_slice()) {
         Some([only]) => *only,
@@ -51,7 +52,7 @@ pub(super) fn new_partition(
     MetadataRecord::PartitionRecord(partition.to_record(topic, index))
 }
 
-/// Checks one list of replicas that a person chose.
+/// Validates one partition's manual replica assignment.
 pub(super) fn check_manual(
     image: &MetadataImage,
     replicas: &Replicas,
@@ -83,7 +84,7 @@ pub(super) fn check_manual(
     }
 }
 
-/// Decides a CreatePartitions request.
+/// Handles a CreatePartitions request.
 pub fn create_partitions(
     ctx: &Context<'_>,
     request: &CreatePartitionsRequest,
@@ -202,7 +203,7 @@ mod tests {
     }
 
     #[test]
-    fn a_topic_grows_and_never_shrinks() {
+    fn partition_count_can_only_increase() {
         let mut cluster = Cluster::of(2);
         cluster.create("orders", 2, 2);
         let text = |d: Decision<CreatePartitionsResponse>| {
@@ -226,7 +227,7 @@ mod tests {
     }
 
     #[test]
-    fn an_unknown_topic_is_named_by_its_code() {
+    fn rejects_unknown_topic() {
         let decision = ask(&Cluster::of(1), 4, None);
         assert_eq!(decision.answer.results[0].error_code, 3);
     }

@@ -1,7 +1,7 @@
-//! Which brokers get a new partition's replicas: Kafka's striped placement.
+//! Replica placement for new partitions (Kafka's `StripedReplicaPlacer`).
 //!
-//! Racks take turns, and within a rack its brokers do, each from a random start that moves on with every partition.
-//! Unfenced brokers go before fenced ones, and the first replica (the leader) is always an unfenced one.
+//! Replicas go round-robin over racks, and over the brokers in each rack, from random offsets that advance with every
+//! partition. Unfenced brokers are used before fenced ones, and the first replica (the leader) is always unfenced.
 
 use super::decision::Refusal;
 use crate::metadata::Replicas;
@@ -10,15 +10,15 @@ use logbus_model::{BrokerId, ErrorCode};
 /// A broker that replicas may be placed on.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct UsableBroker {
-    /// Its id.
+    /// Broker ID.
     pub id: BrokerId,
-    /// Its rack.
+    /// Rack, if configured.
     pub rack: Option<String>,
-    /// Whether it is fenced.
+    /// Whether the broker is fenced.
     pub fenced: bool,
 }
 
-/// A small generator (xorshift64*): placement wants spread, not secrecy, and the same seed must give the same plan.
+/// A small PRNG (xorshift64*). Placement needs an even, reproducible distribution, not cryptographic strength.
 #[derive(Clone, Debug)]
 struct Spread(u64);
 
@@ -38,7 +38,7 @@ impl Spread {
     }
 }
 
-/// Brokers that take turns; a new round begins one place further.
+/// Round-robin list of brokers. Each round starts one position later.
 #[derive(Clone, Debug, Default)]
 struct Ring {
     brokers: Vec<BrokerId>,
@@ -85,7 +85,7 @@ pub struct Placer {
 }
 
 impl Placer {
-    /// Prepares a placement over these brokers. Two seeds give two equally good plans.
+    /// Creates a placer for these brokers. Any seed gives an equally good placement.
     pub fn new(brokers: impl IntoIterator<Item = UsableBroker>, seed: u64) -> Placer {
         let mut spread = Spread(seed | 1);
         let mut racks: Vec<Rack> = Vec::new();
@@ -109,10 +109,10 @@ impl Placer {
         Placer { spread, racks, total, unfenced, round: 0, start }
     }
 
-    /// The replicas of the next partition.
+    /// Returns the replicas of the next partition.
     ///
     /// # Errors
-    /// `INVALID_REPLICATION_FACTOR` when there are too few brokers, in Kafka's words.
+    /// `INVALID_REPLICATION_FACTOR`, with Kafka's message, if there are too few brokers.
     pub fn place(&mut self, replication_factor: i16) -> Result<Replicas, Refusal> {
         let refuse = |text: String| Err(Refusal::new(ErrorCode::InvalidReplicationFactor, text));
         let wanted = match usize::try_from(replication_factor) {
@@ -137,7 +137,7 @@ impl Placer {
     }
 
     fn stripe(&mut self, wanted: usize) -> Replicas {
-        // Once every unfenced broker had its turn as leader, mix anew, so that plans do not repeat themselves.
+        // Reshuffle once every unfenced broker has been a leader, so that assignments do not repeat.
         if self.round == self.unfenced && self.unfenced > 1 {
             self.spread.shuffle(&mut self.racks);
             for rack in &mut self.racks {
@@ -159,7 +159,7 @@ impl Placer {
                 break;
             }
         }
-        // The leader's rack sits out its first turn: it has had it.
+        // Skip the leader's rack on the first pass, because it already has a replica.
         let mut sits_out = leader_rack;
         let mut at = self.start;
         while replicas.len() < wanted {
@@ -192,7 +192,7 @@ mod tests {
     }
 
     #[test]
-    fn the_refusals_are_worded_as_kafkas() {
+    fn errors_use_kafkas_messages() {
         let mut one = Placer::new([broker(1, None, false)], 7);
         assert_eq!(
             one.place(3).unwrap_err().text(),
@@ -205,7 +205,7 @@ mod tests {
     }
 
     #[test]
-    fn a_partition_is_spread_over_the_racks() {
+    fn spreads_replicas_over_racks() {
         let brokers = (0..9).map(|id| broker(id, Some(["a", "b", "c"][id as usize % 3]), false));
         let mut placer = Placer::new(brokers, 99);
         for _ in 0..30 {
@@ -217,7 +217,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn replicas_differ_and_leaders_are_unfenced_and_shared_out(
+        fn replicas_are_distinct_and_leaders_are_unfenced(
             brokers in prop::collection::vec((0u8..3, any::<bool>()), 1..12),
             factor in 1i16..5,
             seed in any::<u64>(),

@@ -1,26 +1,26 @@
-//! Blocks of producer ids.
+//! Producer ID block allocation.
 
 use super::decision::{Context, Decision, Refusal};
 use logbus_model::{BrokerId, ErrorCode};
 use logbus_wire::records::metadata::{MetadataRecord, ProducerIdsRecord};
 
-/// How many ids a broker gets at a time (`ProducerIdsBlock.PRODUCER_ID_BLOCK_SIZE`).
+/// Number of IDs in a block (`ProducerIdsBlock.PRODUCER_ID_BLOCK_SIZE`).
 pub const PRODUCER_ID_BLOCK: i32 = 1000;
 
-/// Ids for one broker to give out, each once.
+/// A range of producer IDs reserved for one broker.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ProducerIdBlock {
-    /// The first.
+    /// First ID.
     pub first: i64,
-    /// How many.
+    /// Number of IDs.
     pub count: i32,
 }
 
-/// Gives a broker the next block.
+/// Allocates the next block to a broker.
 ///
 /// # Errors
-/// `STALE_BROKER_EPOCH` or `BROKER_ID_NOT_REGISTERED` when the broker is not the one it says, and
-/// `UNKNOWN_SERVER_ERROR` when all ids there are have been given out.
+/// `STALE_BROKER_EPOCH` if the broker is not registered with this epoch, and `UNKNOWN_SERVER_ERROR` if the IDs are
+/// exhausted.
 pub fn allocate_producer_ids(
     ctx: &Context<'_>,
     broker: BrokerId,

@@ -1,7 +1,8 @@
-//! Partitions move from brokers to brokers (KIP-455).
+//! Partition reassignment (KIP-455).
 //!
-//! A reassignment first adds the new replicas to the old ones, and notes both in the partition. Once the new replicas
-//! are in the ISR, the next change to the partition removes the old ones (`Target` in `elections`).
+//! A reassignment first extends the replica list with the new replicas, and records the adding and removing replicas in
+//! the partition. Once the new replicas are in the ISR, the next change to the partition removes the old ones (`Target`
+//! in `elections`).
 
 use std::collections::BTreeSet;
 
@@ -21,7 +22,7 @@ use logbus_wire::messages::list_partition_reassignments::{
 };
 use logbus_wire::records::metadata::{MetadataRecord, PartitionChangeRecord};
 
-/// Decides an AlterPartitionReassignments request; every partition has its own result.
+/// Handles an AlterPartitionReassignments request, with one result per partition.
 pub fn alter_partition_reassignments(
     ctx: &Context<'_>,
     request: &AlterPartitionReassignmentsRequest,
@@ -84,7 +85,7 @@ fn one(
     }
 }
 
-/// In ascending order, as Kafka writes them.
+/// Returns the brokers in `ids` but not in `others`, in ascending order as Kafka writes them.
 fn without(ids: &[BrokerId], others: &[BrokerId]) -> Replicas {
     let rest: BTreeSet<BrokerId> = ids.iter().copied().filter(|id| !others.contains(id)).collect();
     rest.into_iter().collect()
@@ -110,9 +111,9 @@ fn change(
     target.directories = adding.iter().map(|id| (*id, default_directory(image, *id))).collect();
     target.replicas = replicas;
     target.replicas.extend(removing.iter().copied());
-    // Also when it is empty: the new plan may keep a replica that the previous plan was removing.
+    // Set even if empty: the new plan may keep a replica that the previous plan was removing.
     target.removing = removing;
-    // Replicas that an unfinished reassignment adds go on being added: a cancellation must know them as new.
+    // Keep the adding replicas of an unfinished reassignment, so that a cancellation still removes them.
     if !adding.is_empty() {
         target.adding = adding;
     }
@@ -122,7 +123,7 @@ fn change(
     Ok(edit.change(target))
 }
 
-/// Takes back what a reassignment added and keeps what it would have taken away (`PartitionReassignmentRevert`).
+/// Reverts a reassignment: drops the adding replicas and keeps the removing ones (`PartitionReassignmentRevert`).
 fn cancel(
     image: &MetadataImage,
     topic: &TopicImage,
@@ -155,7 +156,7 @@ fn cancel(
     Ok(edits.edit(index, partition, &acceptable).change(target))
 }
 
-/// The reassignments that go on: all of them, or those among the partitions asked for. What is unknown is left out.
+/// Lists ongoing reassignments, for all partitions or the requested ones. Unknown partitions are omitted.
 pub fn list_partition_reassignments(
     image: &MetadataImage,
     request: &ListPartitionReassignmentsRequest,

@@ -1,4 +1,4 @@
-//! Who was heard of when: the volatile half of broker registration, kept by the active controller alone.
+//! Broker heartbeat tracking. This state is in memory only, on the active controller.
 
 use std::collections::BTreeMap;
 
@@ -7,13 +7,13 @@ use logbus_model::{BrokerId, Offset, TimestampMs};
 #[derive(Clone, Copy, Debug)]
 struct Session {
     heard: TimestampMs,
-    /// Whether this controller has heard the broker itself, or only knows it from the log.
+    /// Whether the broker has contacted this controller, or is only known from the log.
     contacted: bool,
     metadata_offset: Offset,
     fenced: bool,
-    /// Whether somebody looked for it since it was heard.
+    /// Whether the broker has been reported as late since its last heartbeat.
     missed: bool,
-    /// Where the log ended when a controlled shutdown began: the broker may go once all others have come that far.
+    /// Log end offset at the start of a controlled shutdown. The broker may stop once all others have reached it.
     shutdown_offset: Option<Offset>,
 }
 
@@ -25,12 +25,13 @@ pub struct BrokerSessions {
 }
 
 impl BrokerSessions {
-    /// No sessions yet; a session ends after `timeout_ms` (`broker.session.timeout.ms`) without a heartbeat.
+    /// Creates an empty tracker. A session expires after `timeout_ms` (`broker.session.timeout.ms`) without a
+    /// heartbeat.
     pub fn new(timeout_ms: i64) -> BrokerSessions {
         BrokerSessions { sessions: BTreeMap::new(), timeout_ms }
     }
 
-    /// Notes a heartbeat or a registration.
+    /// Records a heartbeat or a registration.
     pub fn touch(&mut self, id: BrokerId, fenced: bool, metadata_offset: Offset, now: TimestampMs) {
         let shutdown_offset = self.sessions.get(&id).and_then(|session| session.shutdown_offset);
         self.sessions.insert(
@@ -39,9 +40,9 @@ impl BrokerSessions {
         );
     }
 
-    /// Begins to count down for a broker that a new controller finds registered. Until the broker is heard its session
-    /// is not live: a broker that was killed with its controller may register again at once
-    /// (`BrokerHeartbeatTracker.hasValidSession`).
+    /// Starts the session timeout for a broker that a new controller finds registered. The session is not live until
+    /// the broker makes contact, so a broker that was killed together with the controller can register again
+    /// immediately (`BrokerHeartbeatTracker.hasValidSession`).
     pub fn expect(&mut self, id: BrokerId, fenced: bool, now: TimestampMs) {
         let session = Session {
             heard: now,
@@ -54,38 +55,38 @@ impl BrokerSessions {
         self.sessions.insert(id, session);
     }
 
-    /// Forgets a broker: it was unregistered or fenced, or began a new incarnation.
+    /// Removes the session of a broker that was unregistered, fenced or restarted.
     pub fn remove(&mut self, id: BrokerId) {
         self.sessions.remove(&id);
     }
 
-    /// Whether a broker was heard of within the timeout.
+    /// Returns whether a broker has made contact within the session timeout.
     pub fn is_live(&self, id: BrokerId, now: TimestampMs) -> bool {
         self.sessions.get(&id).is_some_and(|s| s.contacted && now - s.heard < self.timeout_ms)
     }
 
-    /// Notes where the log ended when a controlled shutdown began; the first call counts.
+    /// Records the log end offset at the start of a controlled shutdown. Later calls are ignored.
     pub fn begin_shutdown(&mut self, id: BrokerId, log_end: Offset) {
         if let Some(session) = self.sessions.get_mut(&id) {
             session.shutdown_offset.get_or_insert(log_end);
         }
     }
 
-    /// Whether every active broker has seen the metadata that moved `id`'s leaderships away.
+    /// Returns whether every active broker has replayed the records that moved leadership away from `id`.
     pub fn may_shut_down(&self, id: BrokerId) -> bool {
         let Some(until) = self.sessions.get(&id).and_then(|s| s.shutdown_offset) else { return true };
         let others = self.sessions.iter().filter(|(other, s)| **other != id && !s.fenced);
         others.map(|(_, s)| s.metadata_offset).min().is_none_or(|lowest| lowest >= until)
     }
 
-    /// Unfenced brokers whose sessions have ended.
+    /// Returns the unfenced brokers whose sessions have expired.
     pub fn expired(&self, now: TimestampMs) -> Vec<BrokerId> {
         let late = self.sessions.iter().filter(|(_, s)| !s.fenced && now - s.heard >= self.timeout_ms);
         late.map(|(id, _)| *id).collect()
     }
 
-    /// Unfenced brokers that were not heard for a third of their sessions, each once until it is heard again. With Kafka's
-    /// settings a heartbeat and a half is missing then.
+    /// Returns the unfenced brokers that have been silent for a third of the session timeout, which is 1.5 heartbeat
+    /// intervals with Kafka's defaults. Each broker is returned once until its next heartbeat.
     pub fn take_late(&mut self, now: TimestampMs) -> Vec<BrokerId> {
         let late_after = self.timeout_ms / 3;
         let late = self.sessions.iter_mut().filter(|(_, s)| !s.fenced && !s.missed && now - s.heard >= late_after);
@@ -96,12 +97,12 @@ impl BrokerSessions {
         .collect()
     }
 
-    /// When an unfenced broker was heard last, or began to be expected.
+    /// Returns the time of an unfenced broker's last contact, or when tracking started.
     pub fn last_heard(&self, id: BrokerId) -> Option<TimestampMs> {
         self.sessions.get(&id).filter(|session| !session.fenced).map(|session| session.heard)
     }
 
-    /// When the next session ends, or the next broker is late, if nothing is heard until then.
+    /// Returns the earliest time at which a session expires or a broker becomes late.
     pub fn next_deadline(&self) -> Option<TimestampMs> {
         let unfenced = self.sessions.values().filter(|s| !s.fenced);
         unfenced.map(|s| s.heard + if s.missed { self.timeout_ms } else { self.timeout_ms / 3 }).min()
@@ -113,14 +114,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_silent_broker_expires_and_a_fenced_one_does_not() {
+    fn only_unfenced_sessions_expire() {
         let mut sessions = BrokerSessions::new(9_000);
         sessions.touch(BrokerId(1), false, Offset(5), TimestampMs(0));
         sessions.touch(BrokerId(2), true, Offset(5), TimestampMs(0));
         assert_eq!(sessions.next_deadline(), Some(TimestampMs(3_000)));
         assert!(sessions.take_late(TimestampMs(2_999)).is_empty());
         assert_eq!(sessions.take_late(TimestampMs(3_000)), [BrokerId(1)]);
-        assert!(sessions.take_late(TimestampMs(3_001)).is_empty(), "it is looked for once");
+        assert!(sessions.take_late(TimestampMs(3_001)).is_empty(), "a late broker is reported once");
         assert_eq!(sessions.next_deadline(), Some(TimestampMs(9_000)));
         assert!(sessions.expired(TimestampMs(8_999)).is_empty());
         assert_eq!(sessions.expired(TimestampMs(9_000)), [BrokerId(1)]);
@@ -128,7 +129,7 @@ mod tests {
     }
 
     #[test]
-    fn a_broker_known_from_the_log_alone_may_register_again_at_once_but_still_expires() {
+    fn session_from_the_log_is_not_live_but_expires() {
         let mut sessions = BrokerSessions::new(9_000);
         sessions.expect(BrokerId(1), false, TimestampMs(0));
         assert!(!sessions.is_live(BrokerId(1), TimestampMs(1)));
@@ -138,7 +139,7 @@ mod tests {
     }
 
     #[test]
-    fn a_broker_shuts_down_once_the_others_have_seen_its_leaders_move() {
+    fn shutdown_waits_for_other_brokers_to_replay_leader_changes() {
         let mut sessions = BrokerSessions::new(9_000);
         sessions.touch(BrokerId(1), false, Offset(10), TimestampMs(0));
         sessions.touch(BrokerId(2), false, Offset(10), TimestampMs(0));

@@ -1,4 +1,4 @@
-//! A cluster in memory for the tests of this room.
+//! In-memory cluster for controller tests.
 
 use std::collections::BTreeMap;
 
@@ -14,7 +14,7 @@ use logbus_wire::records::metadata::{ConfigRecord, MetadataRecord, RegisterBroke
 
 pub(super) const CLUSTER: &str = "MkU3OEVBNTcwNTJENDM2Qg";
 
-/// Knows two settings: a number and a list.
+/// Config rules with two keys: a number and a list.
 pub(super) struct Rules;
 
 impl ConfigRules for Rules {
@@ -46,7 +46,7 @@ pub(super) struct Cluster {
 }
 
 impl Cluster {
-    /// Bootstrapped, with unfenced brokers 1 to `brokers`.
+    /// Creates a bootstrapped cluster with unfenced brokers 1 to `brokers`.
     pub(super) fn of(brokers: i32) -> Cluster {
         let mut cluster = Cluster { image: MetadataImage::default(), sessions: BrokerSessions::new(9_000) };
         cluster.apply(&bootstrap_records());
@@ -74,7 +74,7 @@ impl Cluster {
         self.image.offset().next()
     }
 
-    /// Moves on by one offset, as a transaction marker does.
+    /// Advances by one offset, as a transaction marker does.
     pub(super) fn skip(&mut self) {
         let offset = self.next_offset();
         let image = std::mem::take(&mut self.image);
@@ -88,7 +88,7 @@ impl Cluster {
         }
     }
 
-    /// Applies a command's records as the log would hold them: several stand between transaction markers.
+    /// Applies one operation's records at their log offsets, with transaction markers around multiple records.
     pub(super) fn commit(&mut self, records: &[MetadataRecord]) {
         let next = self.next_offset() + offsets_taken(records.len());
         if records.len() > 1 {
@@ -100,7 +100,7 @@ impl Cluster {
         }
     }
 
-    /// A heartbeat that unfences a fenced broker.
+    /// Unfences a broker by sending a heartbeat.
     pub(super) fn unfence(&mut self, id: i32) {
         let request = BrokerHeartbeatRequest {
             broker_id: id,

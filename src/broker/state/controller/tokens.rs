@@ -1,7 +1,7 @@
-//! Delegation tokens (KIP-48): made, renewed, ended, and swept away (`DelegationTokenControlManager.java`).
+//! Creation, renewal and expiry of delegation tokens (KIP-48, `DelegationTokenControlManager.java`).
 //!
-//! The controller knows no secret. A token's HMAC follows from its id, and the node that was asked knows how: it puts the id
-//! where a request has the HMAC, and the HMAC into the answer.
+//! The controller does not use the secret key. A token's HMAC is derived from its ID, so the node that receives a
+//! request replaces the HMAC with the ID, and adds the HMAC to the response.
 
 use super::decision::{Context, Decision, MAX_RECORDS};
 use crate::metadata::ConfigKind;
@@ -11,10 +11,10 @@ use logbus_wire::messages::expire_delegation_token::{ExpireDelegationTokenReques
 use logbus_wire::messages::renew_delegation_token::{RenewDelegationTokenRequest, RenewDelegationTokenResponse};
 use logbus_wire::records::metadata::{DelegationTokenRecord, MetadataRecord, RemoveDelegationTokenRecord};
 
-/// `IBP_3_6_IV2`: from here on the metadata has tokens.
+/// `IBP_3_6_IV2`, the first `metadata.version` with delegation tokens.
 const TOKENS: i16 = 14;
 
-/// Whether there are tokens, and whether this one may ask for them. Only who logged in may: who did not is nobody.
+/// Checks that the principal is authenticated and that delegation tokens are enabled.
 fn check(ctx: &Context<'_>, who: &Principal) -> Result<(), ErrorCode> {
     if *who == Principal::anonymous() {
         return Err(ErrorCode::DelegationTokenRequestNotAllowed);
@@ -33,13 +33,13 @@ fn setting(ctx: &Context<'_>, name: &str, otherwise: i64) -> i64 {
     text.and_then(|text| text.trim().parse().ok()).unwrap_or(otherwise)
 }
 
-/// How long a token lives until it must be renewed, or as long as was asked for if that is less.
+/// Returns the renewal period: the configured expiry time, or the requested period if that is shorter.
 fn renewal(ctx: &Context<'_>, asked: i64) -> i64 {
     let most = setting(ctx, "delegation.token.expiry.time.ms", 86_400_000);
     if asked > 0 { most.min(asked) } else { most }
 }
 
-/// Makes a token with the id `id`, for whoever asks or for the owner whom he names.
+/// Creates a token with ID `id`, owned by the requester or by the owner named in the request.
 pub fn create_token(
     ctx: &Context<'_>,
     request: &CreateDelegationTokenRequest,
@@ -102,14 +102,14 @@ fn may_renew(token: &DelegationTokenRecord, who: &Principal) -> Result<(), Error
     if may { Ok(()) } else { Err(ErrorCode::DelegationTokenOwnerMismatch) }
 }
 
-/// A token that expires at another time.
+/// Returns the record that sets a token's expiry time, capped at its maximum lifetime, and the resulting time.
 fn moved(token: &DelegationTokenRecord, expires: TimestampMs) -> (Vec<MetadataRecord>, i64) {
     let expiration_timestamp = expires.0.min(token.max_timestamp);
     let record = DelegationTokenRecord { expiration_timestamp, ..token.clone() };
     (vec![MetadataRecord::DelegationTokenRecord(record)], expiration_timestamp)
 }
 
-/// Lets a token live on.
+/// Renews a token.
 pub fn renew_token(
     ctx: &Context<'_>,
     request: &RenewDelegationTokenRequest,
@@ -133,7 +133,7 @@ pub fn renew_token(
     }
 }
 
-/// Lets a token expire after some time, or takes it away at once.
+/// Sets a token's expiry time, or removes the token if the period is negative.
 pub fn expire_token(
     ctx: &Context<'_>,
     request: &ExpireDelegationTokenRequest,
@@ -164,7 +164,7 @@ fn removal(token: &DelegationTokenRecord) -> MetadataRecord {
     MetadataRecord::RemoveDelegationTokenRecord(RemoveDelegationTokenRecord { token_id: token.token_id.clone() })
 }
 
-/// Takes away the tokens that have expired; tells whether there are more of them than one command may change.
+/// Removes expired tokens. The result is `true` if more remain than one operation may remove.
 pub fn remove_expired_tokens(ctx: &Context<'_>, now: TimestampMs) -> Decision<bool> {
     let mut expired = ctx.image.delegation_tokens().filter(|token| has_expired(token, now));
     let records = expired.by_ref().take(MAX_RECORDS).map(removal).collect();
@@ -182,7 +182,7 @@ mod tests {
     use logbus_wire::messages::create_delegation_token::CreatableRenewers;
     use logbus_wire::messages::create_topics::CreatableTopicConfigs;
 
-    /// Tokens live for 100 ms, and must be renewed every 40 ms.
+    /// Config with a maximum token lifetime of 100 ms and a renewal period of 40 ms.
     struct On;
 
     impl ConfigRules for On {
@@ -255,7 +255,7 @@ mod tests {
     }
 
     #[test]
-    fn a_token_is_of_whoever_asks_or_of_the_owner_he_names() {
+    fn owner_is_the_requester_or_the_named_owner() {
         let mut tokens = Tokens(Cluster::of(1));
         let own = tokens.create(&renewed_by(&["bob"]), "alice");
         assert_eq!((own.error_code, own.principal_name.as_str()), (0, "alice"));
@@ -276,7 +276,7 @@ mod tests {
     }
 
     #[test]
-    fn owner_and_renewers_renew_a_token_until_its_last_day() {
+    fn owner_and_renewers_can_renew_until_max_lifetime() {
         let mut tokens = Tokens(Cluster::of(1));
         let id = tokens.create(&renewed_by(&["bob"]), "alice").token_id;
         assert_eq!(tokens.renew(&id, "bob", 1_030, -1), Ok(1_070));
@@ -286,11 +286,11 @@ mod tests {
         assert_eq!(tokens.renew("x", "alice", 1_050, 5), Err(ErrorCode::DelegationTokenNotFound));
         let id = tokens.create(&renewed_by(&[]), "alice").token_id;
         assert_eq!(tokens.renew(&id, "alice", 1_040, -1), Ok(1_080));
-        assert_eq!(tokens.renew(&id, "alice", 1_080, -1), Ok(1_100), "never past its end");
+        assert_eq!(tokens.renew(&id, "alice", 1_080, -1), Ok(1_100), "capped at the maximum lifetime");
     }
 
     #[test]
-    fn a_token_ends_at_once_or_later_or_is_swept_away() {
+    fn expires_tokens_on_request_and_periodically() {
         let mut tokens = Tokens(Cluster::of(1));
         let [first, second, third] = [(); 3].map(|()| tokens.create(&renewed_by(&[]), "alice").token_id);
         assert_eq!(tokens.expire(&first, "eve", 1_000, -1), Err(ErrorCode::DelegationTokenOwnerMismatch));
@@ -305,7 +305,7 @@ mod tests {
     }
 
     #[test]
-    fn without_a_secret_or_a_name_there_are_no_tokens() {
+    fn requires_secret_key_and_authenticated_user() {
         let mut tokens = Tokens(Cluster::of(1));
         let nobody = tokens.create(&renewed_by(&[]), "ANONYMOUS").error_code;
         assert_eq!(ErrorCode::from_code(nobody), ErrorCode::DelegationTokenRequestNotAllowed);

@@ -16,7 +16,7 @@ use logbus_wire::records::metadata::{MetadataRecord, RemoveTopicRecord, TopicRec
 
 const METADATA_TOPIC: &str = "__cluster_metadata";
 
-/// A topic's name as metrics show it: `.` and `_` look alike there, so that names may collide (`Topic.hasCollision`).
+/// A topic name that compares `.` and `_` as equal, as metric names do (`Topic.hasCollision`).
 #[derive(Clone, Copy, Debug)]
 struct Shown<'a>(&'a str);
 
@@ -41,10 +41,11 @@ impl PartialEq for Shown<'_> {
 
 impl Eq for Shown<'_> {}
 
-/// Names that are taken, by how metrics show them, as far as the request could collide with them.
+/// Existing topic names that the request could collide with.
 type Taken<'a> = BTreeMap<Shown<'a>, &'a str>;
 
-/// What the names of a request collide with: one walk over all topics, and none where no name has a `.` or `_`.
+/// Finds the topics that collide with the requested names. Scans all topics once, or not at all if no name has `.` or
+/// `_`.
 fn taken<'a>(image: &'a MetadataImage, request: &'a CreateTopicsRequest) -> Taken<'a> {
     let names = request.topics.iter().map(|topic| topic.name.as_str());
     let wanted: BTreeSet<Shown<'_>> = names.filter(|name| name.contains(['.', '_'])).map(Shown).collect();
@@ -55,7 +56,7 @@ fn taken<'a>(image: &'a MetadataImage, request: &'a CreateTopicsRequest) -> Take
     existing.filter(|name| wanted.contains(&Shown(name))).map(|name| (Shown(name), name)).collect()
 }
 
-/// Decides a CreateTopics request. `new_id` gives ids for the topics, `seed` spreads their replicas.
+/// Handles a CreateTopics request. `new_id` generates topic IDs, and `seed` randomizes replica placement.
 pub fn create_topics(
     ctx: &Context<'_>,
     request: &CreateTopicsRequest,
@@ -91,7 +92,7 @@ pub fn create_topics(
     Decision { records, answer }.dry(request.validate_only)
 }
 
-/// How many partitions a request asks for, over all its topics (`ReplicationControlManager.validateTotalNumberOfPartitions`).
+/// Returns the total number of partitions in a request (`ReplicationControlManager.validateTotalNumberOfPartitions`).
 fn new_partitions(ctx: &Context<'_>, request: &CreateTopicsRequest) -> i64 {
     let of = |topic: &CreatableTopic| match topic.num_partitions {
         _ if !topic.assignments.is_empty() => topic.assignments.len() as i64,
@@ -101,7 +102,7 @@ fn new_partitions(ctx: &Context<'_>, request: &CreateTopicsRequest) -> i64 {
     request.topics.iter().map(of).sum()
 }
 
-/// The request is too large as a whole, so that none of its topics is created.
+/// Fails every topic of a request that is too large as a whole.
 fn refuse_all(request: &CreateTopicsRequest, refusal: &Refusal) -> Decision<CreateTopicsResponse> {
     let names: BTreeSet<&str> = request.topics.iter().map(|topic| topic.name.as_str()).collect();
     let topics = names.into_iter().map(|name| refused(name, refusal)).collect();
@@ -139,7 +140,8 @@ fn one_topic<'a>(
     let assignment = if topic.assignments.is_empty() { place(ctx, topic, seed)? } else { manual(ctx, topic)? };
 
     let mut records = vec![MetadataRecord::TopicRecord(TopicRecord { name: topic.name.clone(), topic_id: id })];
-    // Kafka puts configuration between the topic and its partitions, so that whoever creates the log knows it.
+    // Kafka writes the configs between the topic and its partitions, so that the broker has them when it creates the
+    // logs.
     records.extend(config_records);
     records.extend(
         assignment
@@ -249,7 +251,7 @@ fn manual(ctx: &Context<'_>, topic: &CreatableTopic) -> Result<Assignment, Refus
     Ok(partitions.into_values().collect())
 }
 
-/// Decides a DeleteTopics request: by name or by id, each at most once.
+/// Handles a DeleteTopics request. Each topic may appear once, by name or by ID.
 pub fn delete_topics(ctx: &Context<'_>, request: &DeleteTopicsRequest) -> Decision<DeleteTopicsResponse> {
     let mut results = Vec::new();
     let mut result = |name: Option<&str>, id: Uuid, refusal: Option<Refusal>| {

@@ -11,10 +11,10 @@ use logbus_wire::messages::alter_user_scram_credentials::{
 };
 use logbus_wire::records::metadata::{MetadataRecord, RemoveUserScramCredentialRecord, UserScramCredentialRecord};
 
-/// `IBP_3_5_IV2`: from here on the metadata has credentials.
+/// `IBP_3_5_IV2`, the first `metadata.version` with SCRAM credentials.
 const CREDENTIALS: i16 = 11;
 
-/// Changes credentials, one of a user in a request.
+/// Handles AlterUserScramCredentials. A request may change only one credential per user.
 pub fn alter_scram_credentials(
     ctx: &Context<'_>,
     request: &AlterUserScramCredentialsRequest,
@@ -119,7 +119,7 @@ mod tests {
     }
 
     #[test]
-    fn a_request_changes_one_credential_of_a_user() {
+    fn alters_one_credential_per_user_per_request() {
         let mut cluster = Cluster::of(1);
         let made = alter(&mut cluster, &[], vec![set("bob", 2, 4096), set("alice", 1, 16_384)]);
         assert_eq!(made, [("alice".to_owned(), ErrorCode::None), ("bob".to_owned(), ErrorCode::None)]);
@@ -133,7 +133,7 @@ mod tests {
     }
 
     #[test]
-    fn what_makes_no_sense_is_refused_with_kafkas_codes() {
+    fn rejects_invalid_credentials_with_kafkas_codes() {
         let mut cluster = Cluster::of(1);
         for (change, code) in [
             (set("", 1, 4096), ErrorCode::UnacceptableCredential),

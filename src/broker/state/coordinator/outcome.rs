@@ -1,24 +1,24 @@
-//! What a command or a tick leads to.
+//! Result of a command or a tick.
 
 use smallvec::SmallVec;
 
-/// Names a request that waits for its [`Reply`]. Whoever drives the machine hands out a fresh one per request.
+/// Identifies a request that waits for its [`Reply`]. The runtime assigns a unique token to each request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Token(pub u64);
 
-/// The answer to one waiting request.
+/// The response to one waiting request.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Reply<A> {
-    /// Which request.
+    /// Request to respond to.
     pub to: Token,
-    /// The answer.
+    /// The response.
     pub answer: A,
 }
 
-/// Replies; nearly always one.
+/// A list of replies, nearly always with one element.
 pub type Replies<A> = SmallVec<[Reply<A>; 1]>;
 
-/// `records` to write, and `replies` to hold until they are committed (to release at once where there is nothing to write).
+/// Records to append, and replies to send once they are committed, or immediately if there are no records.
 #[derive(Debug)]
 #[must_use]
 pub struct Outcome<R, A> {
@@ -40,7 +40,7 @@ impl<R, A> Outcome<R, A> {
         self.replies.push(Reply { to, answer });
     }
 
-    /// Whether nothing comes of it.
+    /// Returns whether there are no records and no replies.
     pub fn is_empty(&self) -> bool {
         self.records.is_empty() && self.replies.is_empty()
     }

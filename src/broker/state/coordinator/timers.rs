@@ -1,34 +1,34 @@
-//! Time, and a queue of deadlines that heartbeats do not touch.
+//! Time types, and a deadline queue that heartbeats do not have to update.
 
 use std::cmp::Reverse;
 use std::collections::BinaryHeap;
 
 use logbus_model::TimestampMs;
 
-/// A monotonic time in milliseconds from any fixed start.
+/// Monotonic time in milliseconds since an arbitrary origin.
 pub type Millis = u64;
 
-/// The two times that the machine needs: deadlines follow the monotonic one, so that a step of the wall clock expires
-/// nobody; what is written down carries the wall clock's.
+/// The current time. Deadlines use the monotonic clock, so that a wall-clock jump expires nothing. Records use the wall
+/// clock.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Now {
-    /// Monotonic.
+    /// Monotonic time.
     pub monotonic: Millis,
-    /// Wall clock.
+    /// Wall-clock time.
     pub wall: TimestampMs,
 }
 
 impl Now {
-    /// The monotonic time `ms` from now; a negative wait is none.
+    /// Returns the monotonic time `ms` from now. A negative delay counts as zero.
     pub fn after(self, ms: i64) -> Millis {
         self.monotonic.saturating_add(u64::try_from(ms).unwrap_or(0))
     }
 }
 
-/// Deadlines, earliest first; equal ones in the order of their arrival.
+/// Queue of deadlines, earliest first. Equal deadlines keep their insertion order.
 ///
-/// Entries are never removed from the middle. Whoever owns a deadline remembers when its entry is due ([`Lease`]), and
-/// an entry that no longer matches is stale.
+/// Entries are never removed early. The owner of a deadline remembers when its entry is due ([`Lease`]), and an entry
+/// that no longer matches is stale.
 #[derive(Debug)]
 pub struct Timers<T> {
     heap: BinaryHeap<Reverse<(Millis, u64, T)>>,
@@ -48,12 +48,12 @@ impl<T: Ord> Timers<T> {
         self.heap.push(Reverse((at, self.pushed, timer)));
     }
 
-    /// The time of the earliest entry, which may be stale: a look too many does no harm.
+    /// Returns the time of the earliest entry. It may be stale, which only causes a harmless extra wakeup.
     pub fn next(&self) -> Option<Millis> {
         self.heap.peek().map(|Reverse((at, ..))| *at)
     }
 
-    /// Takes the earliest entry that is due, with its time.
+    /// Removes and returns the earliest entry if it is due.
     pub fn pop_due(&mut self, now: Millis) -> Option<(Millis, T)> {
         if self.next()? > now {
             return None;
@@ -62,30 +62,30 @@ impl<T: Ord> Timers<T> {
     }
 }
 
-/// A deadline that is pushed back often and seldom met. Pushing it back writes one integer: the queue is asked again
-/// only when the old entry comes up.
+/// A deadline that is extended often and rarely reached. Extending it writes one integer, and it is requeued only when
+/// the old entry fires.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Lease {
     deadline: Millis,
     queued: Option<Millis>,
 }
 
-/// What the owner of a [`Lease`] learns when an entry of it comes up.
+/// Status of a [`Lease`] when one of its queue entries fires.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Due {
-    /// The entry belonged to an earlier promise.
+    /// The entry was superseded.
     Stale,
-    /// Not over yet: queue it again for this time.
+    /// The lease was extended. Requeue it for this time.
     Later(Millis),
-    /// Over.
+    /// The lease has expired.
     Now,
 }
 
 impl Lease {
-    /// A lease that no entry backs yet.
+    /// A lease without a queue entry.
     pub const IDLE: Lease = Lease { deadline: 0, queued: None };
 
-    /// Sets the deadline; true asks the caller to push an entry for it.
+    /// Sets the deadline. Returns `true` if the caller must push a queue entry for it.
     #[must_use]
     pub fn renew(&mut self, deadline: Millis) -> bool {
         self.deadline = deadline;
@@ -96,7 +96,7 @@ impl Lease {
         uncovered
     }
 
-    /// Judges the entry that was due at `at`.
+    /// Checks the lease when its entry for time `at` fires.
     pub fn check(&mut self, at: Millis, now: Millis) -> Due {
         if self.queued != Some(at) {
             return Due::Stale;

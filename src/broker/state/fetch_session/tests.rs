@@ -23,19 +23,19 @@ fn opened() -> FetchSessions {
 }
 
 #[test]
-fn a_later_request_names_only_changes_and_gets_everything_read() {
+fn incremental_fetch_reads_all_cached_partitions() {
     let mut sessions = opened();
     let (mode, plan) = sessions.plan(&ask(42, 1, &[(key(1), want(9))], &[key(0)]), 0, NOW).unwrap();
     assert_eq!(mode, FetchMode::Incremental(42));
     assert_eq!(plan, [Planned { key: key(1), want: want(9), slot: 1, told: None, is_fresh: true }]);
-    // Of the same request again, and one that takes the forgotten one's place.
+    // The next request adds a partition, which reuses the forgotten one's slot.
     let (_, plan) = sessions.plan(&ask(42, 2, &[(key(5), want(0))], &[]), 0, NOW).unwrap();
     let places: Vec<_> = plan.iter().map(|planned| (planned.key.partition, planned.slot)).collect();
     assert_eq!(places, [(5, 0), (1, 1)]);
 }
 
 #[test]
-fn wrong_epochs_unknown_sessions_and_mixed_names_are_told_apart() {
+fn rejects_wrong_epoch_unknown_session_and_topic_id_mismatch() {
     let mut sessions = opened();
     assert_eq!(sessions.plan(&ask(42, 2, &[], &[]), 0, NOW).err(), Some(ErrorCode::InvalidFetchSessionEpoch));
     assert_eq!(sessions.plan(&ask(43, 1, &[], &[]), 0, NOW).err(), Some(ErrorCode::FetchSessionIdNotFound));
@@ -44,7 +44,7 @@ fn wrong_epochs_unknown_sessions_and_mixed_names_are_told_apart() {
 }
 
 #[test]
-fn an_unchanged_partition_is_left_out_and_an_error_is_repeated() {
+fn omits_unchanged_partitions_and_repeats_errors() {
     let mut sessions = opened();
     let says = |error, high_watermark| Says { error, high_watermark, log_start: 0 };
     let (first, other) = (key(0), key(1));
@@ -53,11 +53,14 @@ fn an_unchanged_partition_is_left_out_and_an_error_is_repeated() {
     let later = FetchMode::Incremental(42);
     assert!(!tell(later, false, says(ErrorCode::None, 5)));
     assert!(tell(later, false, says(ErrorCode::None, 6)), "the high watermark moved");
-    assert!(tell(later, true, says(ErrorCode::None, 6)), "records are news");
+    assert!(tell(later, true, says(ErrorCode::None, 6)), "records are always sent");
     assert!(tell(later, false, says(ErrorCode::NotLeaderOrFollower, -1)));
     assert!(tell(later, false, says(ErrorCode::NotLeaderOrFollower, -1)));
     assert!(tell(later, false, says(ErrorCode::None, 6)));
-    assert!(sessions.tell(later, (0, &other), false, says(ErrorCode::None, 6)), "another one has the slot now");
+    assert!(
+        sessions.tell(later, (0, &other), false, says(ErrorCode::None, 6)),
+        "the slot belongs to another partition"
+    );
     let (_, plan) = sessions.plan(&ask(42, 1, &[], &[]), 0, NOW).unwrap();
     assert_eq!(plan.iter().map(|planned| planned.told).collect::<Vec<_>>(), [Some(6), None]);
 }
@@ -73,7 +76,7 @@ fn a_full_cache_serves_without_a_session_until_one_is_stale() {
 }
 
 #[test]
-fn a_full_cache_is_gone_through_again_when_a_session_can_be_stale() {
+fn full_cache_is_rescanned_only_when_a_session_can_be_stale() {
     let mut sessions = opened();
     let wants = [(key(0), want(0))];
     sessions.plan(&ask(0, 0, &wants, &[]), 43, NOW + 50).unwrap();
@@ -82,18 +85,18 @@ fn a_full_cache_is_gone_through_again_when_a_session_can_be_stale() {
     };
     assert_eq!(asks_at(&mut sessions, 60), (FetchMode::Sessionless, NOW + 100));
     sessions.plan(&ask(42, 1, &[], &[]), 0, NOW + 90).unwrap();
-    assert_eq!(asks_at(&mut sessions, 100), (FetchMode::Sessionless, NOW + 100), "nobody looked");
+    assert_eq!(asks_at(&mut sessions, 100), (FetchMode::Sessionless, NOW + 100), "the cache was not scanned");
     assert_eq!(asks_at(&mut sessions, 101), (FetchMode::Sessionless, NOW + 150));
     assert_eq!(asks_at(&mut sessions, 151).0, FetchMode::Full(44));
 }
 
 #[test]
-fn consumers_make_place_for_followers_and_followers_for_no_one() {
+fn followers_evict_consumers_but_not_followers() {
     let mut sessions = opened();
     let wants = [(key(0), want(0))];
     let follower = SessionRequest { privileged: true, ..ask(0, 0, &wants, &[]) };
     assert_eq!(sessions.plan(&follower, 43, NOW + 1).unwrap().0, FetchMode::Full(43));
-    assert_eq!(sessions.plan(&follower, 44, NOW + 1).unwrap().0, FetchMode::Full(44), "the consumer's place");
+    assert_eq!(sessions.plan(&follower, 44, NOW + 1).unwrap().0, FetchMode::Full(44), "evicts the consumer's session");
     assert_eq!(sessions.plan(&follower, 45, NOW + 1).unwrap().0, FetchMode::Sessionless, "only followers are left");
     assert_eq!(sessions.plan(&ask(42, 1, &[], &[]), 0, NOW).err(), Some(ErrorCode::FetchSessionIdNotFound));
 }
@@ -103,7 +106,7 @@ fn partitions(plan: &[Planned]) -> Vec<i32> {
 }
 
 #[test]
-fn who_was_served_goes_to_the_back_and_who_found_no_room_to_the_front() {
+fn reads_starved_partitions_first_and_served_ones_last() {
     let mut sessions = FetchSessions::<()>::new(2, 100, LOOK_AT_ALL_MS);
     let wants: Vec<_> = (0..4).map(|partition| (key(partition), want(0))).collect();
     sessions.plan(&ask(0, 0, &wants, &[]), 42, NOW).unwrap();
@@ -118,7 +121,7 @@ fn who_was_served_goes_to_the_back_and_who_found_no_room_to_the_front() {
     assert_eq!(partitions(&plan), [0, 1, 2, 3]);
 }
 
-/// A follower's session over partitions 0 to 3, of which the first answer said all.
+/// Creates a follower session for partitions 0 to 3 that has completed its first fetch.
 fn followed() -> FetchSessions {
     let mut sessions = FetchSessions::<()>::new(2, 100, LOOK_AT_ALL_MS);
     let wants: Vec<_> = (0..4).map(|partition| (key(partition), want(0))).collect();
@@ -129,7 +132,7 @@ fn followed() -> FetchSessions {
 }
 
 #[test]
-fn a_follower_s_fetch_looks_at_what_was_named_or_changed() {
+fn follower_fetch_reads_only_listed_or_changed_partitions() {
     let mut sessions = followed();
     let named = [(key(2), want(7))];
     let (mode, plan) =
@@ -145,7 +148,7 @@ fn a_follower_s_fetch_looks_at_what_was_named_or_changed() {
 }
 
 #[test]
-fn a_follower_s_fetch_looks_at_everything_now_and_then() {
+fn follower_fetch_scans_all_partitions_periodically() {
     let mut sessions = followed();
     let (_, plan) = sessions.plan(&ask(42, 1, &[], &[]), 0, NOW + (LOOK_AT_ALL_MS - 1)).unwrap();
     assert!(plan.is_empty());
@@ -157,13 +160,13 @@ fn a_follower_s_fetch_looks_at_everything_now_and_then() {
 }
 
 #[test]
-fn the_less_lag_is_allowed_the_more_often_everything_is_looked_at() {
+fn full_scan_interval_shrinks_with_max_lag() {
     let every = [(30_000, 500), (1_000, 500), (500, 500), (400, 500)].map(|(lag, wait)| look_at_all_ms(lag, wait));
     assert_eq!(every, [500, 250, 0, 0]);
 }
 
 #[test]
-fn after_an_error_a_partition_is_as_new() {
+fn partition_is_refreshed_after_an_error() {
     let mut sessions = followed();
     let error = Says { error: ErrorCode::UnknownTopicId, high_watermark: -1, log_start: -1 };
     sessions.tell(FetchMode::Incremental(42), (1, &key(1)), false, error);
@@ -176,7 +179,7 @@ fn after_an_error_a_partition_is_as_new() {
 }
 
 #[test]
-fn a_change_is_not_lost_with_the_request_that_brought_it() {
+fn rejected_request_does_not_lose_changes() {
     let mut sessions = followed();
     let refused = sessions.plan(&SessionRequest { changed: &[1], ..ask(42, 7, &[], &[]) }, 0, NOW + 1);
     assert_eq!(refused.err(), Some(ErrorCode::InvalidFetchSessionEpoch));

@@ -1,4 +1,4 @@
-//! Requests in, replies out.
+//! Request and response types of the group coordinator.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -21,69 +21,70 @@ pub enum Command {
     Leave(Leave),
     /// OffsetCommit.
     Commit(Commit),
-    /// TxnOffsetCommit: the same as a part of a transaction.
+    /// TxnOffsetCommit.
     CommitInTransaction(Commit),
     /// OffsetDelete.
     DeleteOffsets(DeleteOffsets),
     /// DeleteGroups.
     DeleteGroups(Vec<String>),
-    /// Topics are gone from the cluster: so are the offsets committed for them. Others may have their names by now, and
-    /// offsets of their own.
+    /// Deletes the offsets of deleted topics. A new topic may already have the same name and its own offsets, which are
+    /// kept.
     ForgetTopics(Arc<HashMap<TopicName, Uuid>>),
 }
 
 /// JoinGroup.
 #[derive(Clone, Debug)]
 pub struct Join {
-    /// The group.
+    /// Group ID.
     pub group: String,
-    /// The member's id; empty on its first join.
+    /// Member ID, empty on the first join.
     pub member_id: String,
     /// `group.instance.id` (KIP-345).
     pub instance_id: Option<String>,
-    /// The client's id.
+    /// Client ID.
     pub client_id: String,
-    /// The client's address.
+    /// Client address.
     pub client_host: String,
-    /// How long the member may be silent.
+    /// Session timeout.
     pub session_timeout_ms: i32,
-    /// How long a rebalance waits for it.
+    /// Maximum time that a rebalance waits for the member.
     pub rebalance_timeout_ms: i32,
-    /// `consumer`, `connect`, …
+    /// Protocol type, such as `consumer` or `connect`.
     pub protocol_type: String,
-    /// The protocols it can speak, the preferred one first.
+    /// Supported protocols, in order of preference.
     pub protocols: Vec<Protocol>,
-    /// The part of a new member's id that makes it unique, a UUID: randomness comes from outside.
+    /// UUID suffix for a new member's ID. The caller supplies it, because the state machine has no source of
+    /// randomness.
     pub fresh_id: String,
-    /// Version 4 and later: a dynamic member first learns its id, then joins with it (KIP-394).
+    /// Whether a dynamic member must first get its ID and then rejoin with it (version 4 and later, KIP-394).
     pub requires_known_member_id: bool,
-    /// Version 9 and later: a static leader that comes back may be told to skip the assignment (KIP-814).
+    /// Whether a returning static leader can skip the assignment (version 9 and later, KIP-814).
     pub supports_skip_assignment: bool,
 }
 
-/// One protocol that a member offers.
+/// A protocol that a member supports.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Protocol {
-    /// Its name, `range` or `cooperative-sticky`.
+    /// Protocol name, such as `range` or `cooperative-sticky`.
     pub name: Arc<str>,
-    /// The member's metadata under it.
+    /// The member's metadata for this protocol.
     pub metadata: Bytes,
 }
 
 /// SyncGroup.
 #[derive(Clone, Debug)]
 pub struct Sync {
-    /// The group.
+    /// Group ID.
     pub group: String,
     /// The generation that the member joined.
     pub generation: i32,
-    /// The member.
+    /// Member ID.
     pub member_id: String,
     /// `group.instance.id`.
     pub instance_id: Option<String>,
-    /// What the member takes the protocol's type for (version 5).
+    /// Protocol type that the member expects (version 5).
     pub protocol_type: Option<String>,
-    /// What the member takes the protocol for (version 5).
+    /// Protocol name that the member expects (version 5).
     pub protocol: Option<String>,
     /// The leader's assignments by member id.
     pub assignments: Vec<(String, Bytes)>,
@@ -92,11 +93,11 @@ pub struct Sync {
 /// Heartbeat.
 #[derive(Clone, Debug)]
 pub struct Heartbeat {
-    /// The group.
+    /// Group ID.
     pub group: String,
     /// The member's generation.
     pub generation: i32,
-    /// The member.
+    /// Member ID.
     pub member_id: String,
     /// `group.instance.id`.
     pub instance_id: Option<String>,
@@ -105,16 +106,16 @@ pub struct Heartbeat {
 /// LeaveGroup.
 #[derive(Clone, Debug)]
 pub struct Leave {
-    /// The group.
+    /// Group ID.
     pub group: String,
-    /// Who leaves.
+    /// Members that leave.
     pub members: Vec<Leaving>,
 }
 
-/// One member that leaves. An empty member id with an instance id is an operator's removal of a static member.
+/// A leaving member. An instance ID with an empty member ID is an admin's removal of a static member.
 #[derive(Clone, Debug)]
 pub struct Leaving {
-    /// The member, or empty.
+    /// Member ID, or empty.
     pub member_id: String,
     /// `group.instance.id`.
     pub instance_id: Option<String>,
@@ -123,55 +124,56 @@ pub struct Leaving {
 /// OffsetCommit.
 #[derive(Clone, Debug)]
 pub struct Commit {
-    /// The group.
+    /// Group ID.
     pub group: String,
-    /// The member's generation; -1 from a consumer that manages its own partitions, and from admin clients.
+    /// The member's generation, or -1 from admin clients and consumers with manual assignment.
     pub generation: i32,
-    /// The member, or empty.
+    /// Member ID, or empty.
     pub member_id: String,
     /// `group.instance.id`.
     pub instance_id: Option<String>,
-    /// Retention asked by the client, in milliseconds (versions 2 to 4).
+    /// Retention time requested by the client, in milliseconds (versions 2 to 4).
     pub retention_ms: Option<i64>,
-    /// What a generation of an unknown group gets: GROUP_ID_NOT_FOUND from version 9 on, before ILLEGAL_GENERATION.
+    /// Error for a commit with a generation to an unknown group: GROUP_ID_NOT_FOUND from version 9, ILLEGAL_GENERATION
+    /// before.
     pub unknown_group: ErrorCode,
-    /// The positions.
+    /// Offsets to commit.
     pub offsets: Vec<PartitionCommit>,
 }
 
-/// One position in a [`Commit`].
+/// One partition's offset in a [`Commit`].
 #[derive(Clone, Debug)]
 pub struct PartitionCommit {
-    /// The topic. One allocation serves all its partitions.
+    /// Topic name, shared by the topic's partitions.
     pub topic: Arc<str>,
-    /// The topic's id.
+    /// Topic ID.
     pub topic_id: Uuid,
-    /// The partition.
+    /// Partition index.
     pub partition: PartitionId,
-    /// The position.
+    /// Offset to commit.
     pub offset: Offset,
     /// The leader epoch, or none.
     pub leader_epoch: LeaderEpoch,
-    /// The client's note; null on the wire is the empty text here.
+    /// Client-supplied metadata. Null on the wire becomes an empty string.
     pub metadata: Arc<str>,
 }
 
 /// OffsetDelete.
 #[derive(Clone, Debug)]
 pub struct DeleteOffsets {
-    /// The group.
+    /// Group ID.
     pub group: String,
-    /// The partitions whose offsets go.
+    /// Partitions whose offsets are deleted.
     pub partitions: Vec<(Arc<str>, PartitionId)>,
 }
 
-/// What a command or a tick leads to.
+/// Result of a command or a tick.
 pub type Outcome = coordinator::Outcome<Record, Answer>;
 
-/// The answer to one waiting request.
+/// The response to one waiting request.
 pub type Reply = coordinator::Reply<Answer>;
 
-/// An answer by kind of request.
+/// A response, by request type.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Answer {
     /// JoinGroup.
@@ -182,18 +184,18 @@ pub enum Answer {
     Heartbeat(ErrorCode),
     /// LeaveGroup.
     Leave(LeaveAnswer),
-    /// OffsetCommit: one code per position, in the order of the request.
+    /// OffsetCommit: one error code per partition, in request order.
     Commit(Vec<ErrorCode>),
-    /// OffsetDelete: one code per partition in the order of the request, or the error of the whole.
+    /// OffsetDelete: one error code per partition in request order, or a top-level error.
     DeleteOffsets(Result<Vec<ErrorCode>, ErrorCode>),
-    /// DeleteGroups: one code per group, in the order of the request.
+    /// DeleteGroups: one error code per group, in request order.
     DeleteGroups(Vec<ErrorCode>),
     /// ForgetTopics.
     Forgotten,
 }
 
 impl Answer {
-    /// The same answer after its records could not be written: `error` is what the log said.
+    /// Converts the response into an error after its records could not be written. `error` is the append error.
     #[must_use]
     pub fn failed(self, error: ErrorCode) -> Answer {
         let code = write_error(error);
@@ -217,8 +219,8 @@ impl Answer {
     }
 }
 
-/// What a client is told when the coordinator's own write failed with `error`
-/// (`appendGroupMetadataErrorToResponseError` of Kafka): clients know coordinator errors, not the log's.
+/// Maps an append error to a coordinator error that clients can handle (Kafka's
+/// `appendGroupMetadataErrorToResponseError`).
 pub(super) fn write_error(error: ErrorCode) -> ErrorCode {
     match error {
         ErrorCode::UnknownTopicOrPartition
@@ -235,10 +237,10 @@ pub(super) fn write_error(error: ErrorCode) -> ErrorCode {
     }
 }
 
-/// The answer to JoinGroup.
+/// JoinGroup response.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct JoinAnswer {
-    /// The error; the fields below then hold Kafka's defaults, but for `member_id`.
+    /// Error code. On error, all other fields except `member_id` have Kafka's defaults.
     pub error: ErrorCode,
     /// The generation joined.
     pub generation: i32,
@@ -248,16 +250,16 @@ pub struct JoinAnswer {
     pub protocol: Option<Arc<str>>,
     /// The leader's member id.
     pub leader: Arc<str>,
-    /// The leader keeps the assignment as it is (KIP-814).
+    /// Whether the leader must keep the current assignment (KIP-814).
     pub skip_assignment: bool,
     /// The member's own id.
     pub member_id: Arc<str>,
-    /// Every member with its metadata, for the leader; empty for all others.
+    /// All members with their metadata. Empty unless the member is the leader.
     pub members: Vec<JoinedMember>,
 }
 
 impl JoinAnswer {
-    /// A refusal.
+    /// Creates an error response.
     pub fn error(error: ErrorCode, member_id: Arc<str>) -> JoinAnswer {
         JoinAnswer {
             error,
@@ -272,21 +274,21 @@ impl JoinAnswer {
     }
 }
 
-/// A member as the leader sees it.
+/// A member in the leader's JoinGroup response.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct JoinedMember {
-    /// The member.
+    /// Member ID.
     pub member_id: Arc<str>,
     /// `group.instance.id`.
     pub instance_id: Option<Arc<str>>,
-    /// Its metadata under the chosen protocol.
+    /// The member's metadata for the chosen protocol.
     pub metadata: Bytes,
 }
 
-/// The answer to SyncGroup.
+/// SyncGroup response.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SyncAnswer {
-    /// The error.
+    /// Error code.
     pub error: ErrorCode,
     /// The group's protocol type.
     pub protocol_type: Option<Arc<str>>,
@@ -297,17 +299,17 @@ pub struct SyncAnswer {
 }
 
 impl SyncAnswer {
-    /// A refusal.
+    /// Creates an error response.
     pub fn error(error: ErrorCode) -> SyncAnswer {
         SyncAnswer { error, protocol_type: None, protocol: None, assignment: Bytes::new() }
     }
 }
 
-/// The answer to LeaveGroup.
+/// LeaveGroup response.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct LeaveAnswer {
-    /// The error of the whole request.
+    /// Top-level error code.
     pub error: ErrorCode,
-    /// One code per member, in the order of the request; empty under an error of the whole.
+    /// One error code per member, in request order. Empty if there is a top-level error.
     pub members: Vec<ErrorCode>,
 }

@@ -1,6 +1,6 @@
-//! The settings that the machine obeys.
+//! Group coordinator config.
 
-/// Broker settings of classic groups and offsets; the defaults are Kafka's.
+/// Broker configs for classic groups and offsets, with Kafka's defaults.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct GroupConfig {
     /// `group.min.session.timeout.ms`.
@@ -9,7 +9,7 @@ pub struct GroupConfig {
     pub max_session_timeout_ms: i32,
     /// `group.initial.rebalance.delay.ms`: how long an empty group waits for more members before its first generation.
     pub initial_rebalance_delay_ms: i32,
-    /// `group.max.size`: members that one group may have.
+    /// `group.max.size`: maximum number of members in a group.
     pub max_size: usize,
     /// `offset.metadata.max.bytes`, counted in UTF-16 units as Kafka counts it.
     pub offset_metadata_max: usize,
@@ -17,7 +17,7 @@ pub struct GroupConfig {
     pub offsets_retention_ms: i64,
     /// `offsets.retention.check.interval.ms`.
     pub offsets_retention_check_interval_ms: i64,
-    /// How long a new member may be silent before its first generation (Kafka: five minutes, not configurable).
+    /// Session timeout of a new member until its first generation (fixed at five minutes in Kafka).
     pub new_member_join_timeout_ms: i32,
 }
 

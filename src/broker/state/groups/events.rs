@@ -36,7 +36,7 @@ impl fmt::Display for ClientReason<'_> {
     }
 }
 
-/// Why a rebalance starts.
+/// The cause of a rebalance.
 #[derive(Debug)]
 pub(super) struct Cause {
     pub(super) member: Option<Arc<str>>,

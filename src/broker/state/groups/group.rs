@@ -1,5 +1,5 @@
-//! A classic group: its members, generation and state (Kafka's `ClassicGroup`). The rules that move it are in the
-//! sibling files, one request each.
+//! A classic group: members, generation and state (Kafka's `ClassicGroup`). The request handlers are in the sibling
+//! modules, one per request type.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::fmt;
@@ -21,18 +21,18 @@ use logbus_model::{ErrorCode, TimestampMs};
 /// The state of a classic group.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum GroupState {
-    /// No members. Offsets may be left.
+    /// No members. Committed offsets may remain.
     Empty,
-    /// Waits for its members to join the next generation.
+    /// Waiting for the members to join the next generation.
     PreparingRebalance,
-    /// Waits for the leader's assignment.
+    /// Waiting for the leader's assignment.
     CompletingRebalance,
     /// Every member has its assignment.
     Stable,
 }
 
 impl GroupState {
-    /// The name that the protocol and the tools show.
+    /// Returns the name used in the protocol and by tools.
     pub const fn name(self) -> &'static str {
         match self {
             GroupState::Empty => "Empty",
@@ -49,13 +49,13 @@ impl fmt::Display for GroupState {
     }
 }
 
-/// How the running join phase ends.
+/// Deadline of the current join phase.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum JoinPhase {
-    /// The first of an empty group: ends at `at`, or later by turns of at most the configured delay while members keep
-    /// coming, until `remaining_ms` are used up.
+    /// First join phase of an empty group. It ends at `at`, but is extended by up to the configured delay at a time
+    /// while new members arrive, until `remaining_ms` is used up.
     Initial { at: Millis, delay_ms: i64, remaining_ms: i64 },
-    /// Ends when everybody has rejoined, at the latest at `at`.
+    /// Ends when all members have rejoined, or at `at`.
     Rebalance { at: Millis },
 }
 
@@ -67,7 +67,7 @@ impl JoinPhase {
     }
 }
 
-/// What a group's rules work with besides the group.
+/// Shard state that a group's handlers need.
 pub(super) struct Cx<'a> {
     pub(super) config: &'a GroupConfig,
     pub(super) timers: &'a mut Timers,
@@ -80,7 +80,7 @@ pub(super) struct Cx<'a> {
 pub(super) struct Group {
     pub(super) id: Arc<str>,
     pub(super) state: GroupState,
-    /// The state before; a join phase that came from `Empty` is an initial one.
+    /// Previous state. A join phase entered from `Empty` is an initial one.
     pub(super) previous: GroupState,
     pub(super) state_since: TimestampMs,
     pub(super) generation: i32,
@@ -90,25 +90,25 @@ pub(super) struct Group {
     pub(super) protocol: Option<Arc<str>>,
     pub(super) leader: Option<Arc<str>>,
     pub(super) members: BTreeMap<Arc<str>, Member>,
-    /// Static members: instance id to member id.
+    /// Member IDs of static members, by instance ID.
     pub(super) statics: BTreeMap<Arc<str>, Arc<str>>,
-    /// Ids handed out with MEMBER_ID_REQUIRED that nobody has joined with yet.
+    /// Member IDs returned with MEMBER_ID_REQUIRED that have not joined yet.
     pub(super) pending_joins: BTreeMap<Arc<str>, Lease>,
-    /// Members of this generation that have not asked for their assignment yet.
+    /// Members of this generation that have not sent SyncGroup yet.
     pub(super) pending_syncs: BTreeSet<Arc<str>>,
-    /// How many members have a JoinGroup parked.
+    /// Number of members with a parked JoinGroup.
     joining: usize,
-    /// How many members speak each protocol.
+    /// Number of members that support each protocol.
     speakers: HashMap<Arc<str>, usize>,
-    /// A member came during the initial join phase, so the phase may be extended.
+    /// Whether a member arrived during the initial join phase, which extends it.
     pub(super) new_member_added: bool,
-    /// The topics that the members consume, where the group is a consumers' and its metadata can be read.
+    /// Subscribed topics, if this is a consumer group and its member metadata can be parsed.
     pub(super) subscribed: Option<BTreeSet<String>>,
     pub(super) join_phase: Option<JoinPhase>,
     pub(super) sync_deadline: Option<Millis>,
-    /// The leader's assignment of this generation is on its way to the log.
+    /// Whether this generation's assignment is being written to the log.
     pub(super) assignment_in_flight: bool,
-    /// Static members whose new id is on its way to the log, in the order of their coming.
+    /// Static member replacements that are not committed yet, oldest first.
     pub(super) unwritten: Vec<Replacement>,
 }
 
@@ -139,7 +139,7 @@ impl Group {
         }
     }
 
-    /// The group that a record describes: stable if it has members, else empty.
+    /// Restores a group from its record. It is `Stable` if it has members, otherwise `Empty`.
     pub(super) fn from_metadata(id: Arc<str>, saved: GroupMetadata) -> Group {
         let mut group = Group::new(id, saved.state_since);
         group.generation = saved.generation;
@@ -157,12 +157,12 @@ impl Group {
         group
     }
 
-    /// The record of this group, with the assignments its members have.
+    /// Returns the group's metadata record with the current assignments.
     pub(super) fn record(&self) -> Record {
         self.record_with(|member| member.assignment.clone())
     }
 
-    /// The record of this group, with assignments from elsewhere.
+    /// Returns the group's metadata record with the given assignments.
     pub(super) fn record_with(&self, assignment: impl Fn(&Member) -> Bytes) -> Record {
         let value = GroupMetadata {
             protocol_type: self.protocol_type.clone().unwrap_or_else(|| Arc::from("")),
@@ -191,13 +191,13 @@ impl Group {
         self.members.len() == self.joining && self.pending_joins.is_empty()
     }
 
-    /// The longest rebalance timeout of any member.
+    /// Returns the largest rebalance timeout of any member.
     pub(super) fn rebalance_timeout_ms(&self) -> i64 {
         self.members.values().map(|m| i64::from(m.rebalance_timeout_ms)).max().unwrap_or(0).max(0)
     }
 
-    /// Whether an operator may not take away offsets of this topic. A consumers' group that cannot be read is taken to
-    /// subscribe to everything.
+    /// Returns whether the group subscribes to a topic, which prevents deleting its offsets. A consumer group whose
+    /// metadata cannot be parsed counts as subscribed to every topic.
     pub(super) fn subscribes_to(&self, topic: &str) -> bool {
         match &self.subscribed {
             Some(topics) => topics.contains(topic),
@@ -211,7 +211,7 @@ impl Group {
         self.state_since = now.wall;
     }
 
-    /// Checks that a request comes from a member, and under its instance id from the member that holds it.
+    /// Checks that the member exists and, if an instance ID is given, that the member owns it.
     pub(super) fn validate_member(&self, member_id: &str, instance_id: Option<&str>) -> Result<(), ErrorCode> {
         if let Some(instance_id) = instance_id {
             match self.statics.get(instance_id) {
@@ -223,7 +223,7 @@ impl Group {
         if self.members.contains_key(member_id) { Ok(()) } else { Err(ErrorCode::UnknownMemberId) }
     }
 
-    /// Takes a member in. Its instance id must be free.
+    /// Adds a member. Its instance ID must not be in use.
     pub(super) fn insert(&mut self, member: Member) {
         if let Some(instance_id) = &member.instance_id {
             self.statics.insert(instance_id.clone(), member.id.clone());
@@ -239,7 +239,7 @@ impl Group {
         self.members.insert(member.id.clone(), member);
     }
 
-    /// Drops a member or a pending id and whatever request of it waits, which the caller answers.
+    /// Removes a member or a pending member ID. The caller must complete the member's parked requests.
     pub(super) fn remove(&mut self, member_id: &str) -> Option<Member> {
         self.pending_joins.remove(member_id);
         self.pending_syncs.remove(member_id);
@@ -266,7 +266,7 @@ impl Group {
         }
     }
 
-    /// Replaces what a member offers.
+    /// Replaces a member's supported protocols.
     pub(super) fn set_protocols(&mut self, member_id: &str, protocols: Vec<Protocol>) {
         let Some(member) = self.members.get_mut(member_id) else { return };
         let old = std::mem::replace(&mut member.protocols, protocols);
@@ -276,7 +276,8 @@ impl Group {
         self.forget_protocols(&old);
     }
 
-    /// Parks a JoinGroup of a member. The request it takes the place of is answered: a connection waits for it.
+    /// Parks a member's JoinGroup. An earlier parked request is completed, because its connection is waiting for a
+    /// response.
     pub(super) fn park_join(&mut self, member_id: &str, to: Token, out: &mut Outcome) {
         let Some(member) = self.members.get_mut(member_id) else { return };
         match member.joining.replace(to) {
@@ -287,7 +288,7 @@ impl Group {
         }
     }
 
-    /// Answers a parked JoinGroup, if there is one.
+    /// Completes a member's parked JoinGroup, if there is one.
     pub(super) fn answer_join(&mut self, member_id: &str, answer: JoinAnswer, out: &mut Outcome) {
         if let Some(to) = self.members.get_mut(member_id).and_then(|m| m.joining.take()) {
             self.joining -= 1;
@@ -295,7 +296,7 @@ impl Group {
         }
     }
 
-    /// Whether somebody with these protocols could be a member beside the present ones.
+    /// Returns whether a member with these protocols is compatible with the current members.
     pub(super) fn supports(&self, protocol_type: &str, protocols: &[Protocol]) -> bool {
         if self.state == GroupState::Empty {
             return !protocol_type.is_empty() && !protocols.is_empty();
@@ -304,7 +305,7 @@ impl Group {
             && protocols.iter().any(|p| self.speakers.get(&p.name).copied().unwrap_or(0) == self.members.len())
     }
 
-    /// The protocol that all members speak and most of them prefer. Ties go to the first name.
+    /// Selects the protocol that all members support and most prefer. Ties go to the first name in sort order.
     pub(super) fn select_protocol(&self) -> Option<Arc<str>> {
         let all = self.members.len();
         let candidates: BTreeSet<Arc<str>> =
@@ -317,7 +318,7 @@ impl Group {
         votes.into_iter().find(|(_, count)| *count == most).map(|(name, _)| name.clone())
     }
 
-    /// Starts the next generation: with members its assignment is awaited, without it is empty.
+    /// Starts the next generation. The group becomes `CompletingRebalance`, or `Empty` if it has no members.
     pub(super) fn next_generation(&mut self, now: Now) {
         self.generation = self.generation.checked_add(1).unwrap_or(0);
         self.assignment_in_flight = false;
@@ -344,7 +345,7 @@ impl Group {
         Some(all)
     }
 
-    /// Every member with its metadata, as the leader gets them.
+    /// Returns all members with their metadata, for the leader's JoinGroup response.
     pub(super) fn joined_members(&self) -> Vec<JoinedMember> {
         let protocol = self.protocol.as_deref().unwrap_or("");
         let joined = |m: &Member| JoinedMember {
@@ -355,7 +356,7 @@ impl Group {
         self.members.values().map(joined).collect()
     }
 
-    /// The answer that tells a member its generation.
+    /// Builds a successful JoinGroup response.
     pub(super) fn join_answer(&self, member_id: &Arc<str>, members: Vec<JoinedMember>) -> JoinAnswer {
         JoinAnswer {
             error: ErrorCode::None,
@@ -369,7 +370,7 @@ impl Group {
         }
     }
 
-    /// The answer that gives a member its assignment.
+    /// Builds a successful SyncGroup response.
     pub(super) fn sync_answer(&self, assignment: Bytes) -> SyncAnswer {
         SyncAnswer {
             error: ErrorCode::None,
@@ -379,7 +380,7 @@ impl Group {
         }
     }
 
-    /// Pushes back the end of a member's session.
+    /// Extends a member's session by `timeout_ms`.
     pub(super) fn renew_session(&mut self, member_id: &str, timeout_ms: i32, now: Now, timers: &mut Timers) {
         if let Some(member) = self.members.get_mut(member_id) {
             let deadline = now.after(i64::from(timeout_ms));
@@ -389,14 +390,14 @@ impl Group {
         }
     }
 
-    /// Pushes back the end of a member's session by its own timeout.
+    /// Extends a member's session by its own session timeout.
     pub(super) fn keep_alive(&mut self, member_id: &str, now: Now, timers: &mut Timers) {
         if let Some(timeout) = self.members.get(member_id).map(|m| m.session_timeout_ms) {
             self.renew_session(member_id, timeout, now, timers);
         }
     }
 
-    /// Ends every parked request with `error`.
+    /// Fails every parked request with `error`.
     pub(super) fn refuse_all(&mut self, error: ErrorCode, replies: &mut impl Extend<Reply>) {
         for member in self.members.values_mut() {
             let join = member.joining.take().map(|to| (to, Answer::Join(JoinAnswer::error(error, member.id.clone()))));

@@ -1,4 +1,4 @@
-//! Drives a shard in tests: hands out tokens, keeps time, and plays the log.
+//! Test harness for a shard. It assigns tokens, controls time and simulates the log.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
@@ -17,9 +17,9 @@ pub(super) struct World {
     pub(super) now: Now,
     tokens: u64,
     pub(super) answers: BTreeMap<Token, Answer>,
-    /// What the log holds.
+    /// Committed records.
     pub(super) log: Vec<Record>,
-    /// Writes that wait for [`World::commit_next`], where commits are not immediate.
+    /// Writes waiting for [`Harness::commit_next`], unless commits are immediate.
     pub(super) writes: VecDeque<Outcome>,
     pub(super) immediate: bool,
 }
@@ -81,11 +81,11 @@ impl World {
     fn release(&mut self, replies: impl IntoIterator<Item = Reply>) {
         for reply in replies {
             let previous = self.answers.insert(reply.to, reply.answer);
-            assert_eq!(previous, None, "request {:?} was answered twice", reply.to);
+            assert_eq!(previous, None, "request {:?} got two responses", reply.to);
         }
     }
 
-    /// Lets time pass, stopping at every deadline on the way.
+    /// Advances time, running every deadline on the way.
     pub(super) fn pass(&mut self, ms: u64) {
         let end = self.now.monotonic + ms;
         while let Some(at) = self.shard.next_deadline().filter(|at| *at <= end) {
@@ -102,7 +102,7 @@ impl World {
         self.now.monotonic = monotonic;
     }
 
-    /// Another coordinator takes over: what the log holds, and nothing else.
+    /// Fails over to a new coordinator, which loads its state from the log.
     pub(super) fn fail_over(&mut self) {
         let mut shard = Shard::new(Arc::new(self.config.clone()));
         for record in self.log.clone() {
@@ -118,14 +118,14 @@ impl World {
     pub(super) fn joined(&self, to: Token) -> JoinAnswer {
         match self.answers.get(&to) {
             Some(Answer::Join(answer)) => answer.clone(),
-            other => panic!("no answer to JoinGroup: {other:?}"),
+            other => panic!("no JoinGroup response: {other:?}"),
         }
     }
 
     pub(super) fn synced(&self, to: Token) -> SyncAnswer {
         match self.answers.get(&to) {
             Some(Answer::Sync(answer)) => answer.clone(),
-            other => panic!("no answer to SyncGroup: {other:?}"),
+            other => panic!("no SyncGroup response: {other:?}"),
         }
     }
 
@@ -141,7 +141,7 @@ impl World {
         self.send(Command::Join(join))
     }
 
-    /// Joins a dynamic member in two steps, as clients since 2.2 do, and gives its id and the parked request.
+    /// Joins a dynamic member in two steps, as clients do since 2.2. Returns its ID and the parked request.
     pub(super) fn join_dynamic(&mut self, client: &str) -> (String, Token) {
         let first = self.join(joiner(client));
         let member_id = self.joined(first).member_id.to_string();
@@ -195,7 +195,7 @@ impl World {
         }
     }
 
-    /// One dynamic member alone in a stable group that consumes topic `t`.
+    /// Creates a stable group with one dynamic member that subscribes to topic `t`.
     pub(super) fn stable(&mut self, client: &str) -> String {
         let (member, join) = self.join_dynamic(client);
         self.pass(u64::try_from(self.config.initial_rebalance_delay_ms).unwrap());
@@ -206,7 +206,7 @@ impl World {
     }
 }
 
-/// A consumer's metadata: version 0 of the subscription.
+/// Encodes a version 0 consumer subscription.
 pub(super) fn subscription(topics: &[&str]) -> Bytes {
     let mut raw = vec![0, 0];
     raw.extend(i32::try_from(topics.len()).unwrap().to_be_bytes());
@@ -222,7 +222,7 @@ pub(super) fn protocol(name: &str, topics: &[&str]) -> Protocol {
     Protocol { name: name.into(), metadata: subscription(topics) }
 }
 
-/// The first JoinGroup of a dynamic consumer.
+/// Builds the first JoinGroup of a dynamic consumer.
 pub(super) fn joiner(client: &str) -> Join {
     Join {
         group: GROUP.into(),
@@ -240,7 +240,7 @@ pub(super) fn joiner(client: &str) -> Join {
     }
 }
 
-/// The JoinGroup of a static consumer that starts.
+/// Builds the first JoinGroup of a static consumer.
 pub(super) fn static_joiner(instance: &str, fresh: &str) -> Join {
     Join { instance_id: Some(instance.into()), fresh_id: fresh.into(), ..joiner("client") }
 }

@@ -14,7 +14,7 @@ use crate::coordinator::{Lease, Token};
 use logbus_model::ErrorCode;
 
 impl Group {
-    /// Handles a JoinGroup: the reply comes now, or when the join phase ends.
+    /// Handles a JoinGroup. The response is sent immediately or when the join phase ends.
     pub(super) fn join(&mut self, to: Token, join: Join, why: ClientReason<'_>, cx: &mut Cx<'_>) {
         if !self.accepts(&join.member_id, cx.config.max_size) {
             self.remove(&join.member_id);
@@ -28,8 +28,8 @@ impl Group {
         }
     }
 
-    /// Whether the group has room. While members rejoin, places are given to those who come first, which is how a group
-    /// shrinks after the limit was lowered.
+    /// Returns whether the group has capacity for the member. During a rebalance the first members to rejoin are
+    /// accepted, which is how a group shrinks after the limit is lowered.
     fn accepts(&self, member_id: &str, max_size: usize) -> bool {
         let member = self.members.get(member_id);
         match self.state {
@@ -83,15 +83,15 @@ impl Group {
             is_new: true,
             session: Lease::IDLE,
         });
-        // A new member cannot send heartbeats while its JoinGroup is parked, and a client that gave up and joins again
-        // would leave a dead member behind each time: so the wait itself is bounded.
+        // A new member cannot send heartbeats while its JoinGroup is parked, and a client that times out and retries
+        // would leave a dead member behind each time. So limit the wait itself.
         self.renew_session(&member_id, cx.config.new_member_join_timeout_ms, cx.now, cx.timers);
         self.rebalance_or_complete(&Cause::member(&member_id, reason), cx);
     }
 
     fn join_existing(&mut self, to: Token, join: Join, why: ClientReason<'_>, cx: &mut Cx<'_>) {
         if self.pending_joins.contains_key(join.member_id.as_str()) {
-            // Ids are handed out to dynamic members only.
+            // Only dynamic members get pending IDs.
             if join.instance_id.is_some() {
                 refuse(to, ErrorCode::UnknownMemberId, &join.member_id, cx);
             } else {
@@ -108,14 +108,14 @@ impl Group {
         let (member_id, unchanged) = (member.id.clone(), member.protocols == join.protocols);
         let is_leader = self.is_leader(&member_id);
         match self.state {
-            // It lost the answer to its last JoinGroup.
+            // The member lost the response to its last JoinGroup.
             GroupState::CompletingRebalance if unchanged => {
                 let members = if is_leader { self.joined_members() } else { Vec::new() };
                 let answer = self.join_answer(&member_id, members);
                 cx.out.reply(to, Answer::Join(answer));
             }
-            // A follower with nothing new keeps its generation; a leader that joins asks for a rebalance, because
-            // something outside the group changed, such as a topic's partitions.
+            // A follower with unchanged metadata keeps its generation. A leader rejoins to trigger a rebalance, because
+            // something outside the group changed, such as a topic's partition count.
             GroupState::Stable if unchanged && !is_leader => {
                 let answer = self.join_answer(&member_id, Vec::new());
                 cx.out.reply(to, Answer::Join(answer));
@@ -133,7 +133,7 @@ impl Group {
         }
     }
 
-    /// Takes over what a member's JoinGroup says, and parks it.
+    /// Updates a member from its JoinGroup, and parks the request.
     fn rejoin(&mut self, to: Token, join: Join, cx: &mut Cx<'_>) {
         self.set_protocols(&join.member_id, join.protocols);
         if let Some(member) = self.members.get_mut(join.member_id.as_str()) {
@@ -143,8 +143,8 @@ impl Group {
         self.park_join(&join.member_id, to, cx.out);
     }
 
-    /// A static member comes back without its id (KIP-345): it takes the old one's place under a new id, and whoever
-    /// still uses the old id is fenced. In a stable group whose protocol stays the same nobody else notices.
+    /// Handles a static member that rejoins without a member ID (KIP-345). It replaces the old member under a new ID,
+    /// and the old ID is fenced. A stable group does not rebalance unless its protocol changes.
     fn replace_static(
         &mut self,
         to: Token,
@@ -190,13 +190,14 @@ impl Group {
                 if supports_skip {
                     answer.skip_assignment = is_leader;
                 } else if let Some(old_leader) = old_leader {
-                    // A client that cannot skip must not take itself for the leader: it would assign anew.
+                    // A client that cannot skip the assignment must not see itself as the leader, or it would compute a
+                    // new one.
                     answer.leader = old_leader;
                 }
                 cx.out.reply(to, Answer::Join(answer));
             }
             GroupState::CompletingRebalance => {
-                // The leader may already be assigning to the old id: a new round is the only way to reach the new one.
+                // The leader may already be assigning to the old ID, so only another rebalance can reach the new one.
                 self.keep_alive(&new_id, cx.now, cx.timers);
                 self.rejoin(to, join, cx);
                 self.prepare_rebalance(&Cause::member(&new_id, format!("Updating metadata for {named}; {why}")), cx);
@@ -209,14 +210,15 @@ impl Group {
         }
     }
 
-    /// Takes a static member out to be put back under another id; its parked requests are fenced.
+    /// Removes a static member so that it can be added under a new ID, and fences its parked requests.
     fn take_over(&mut self, old_id: &Arc<str>, cx: &mut Cx<'_>) -> Option<Member> {
         self.answer_join(old_id, JoinAnswer::error(ErrorCode::FencedInstanceId, old_id.clone()), cx.out);
         let mut member = self.remove(old_id)?;
         if let Some(to) = member.syncing.take() {
             cx.out.reply(to, Answer::Sync(SyncAnswer::error(ErrorCode::FencedInstanceId)));
         }
-        // Whoever comes back has its session's timeout, not a new member's: the parked request must keep it alive.
+        // A returning member uses its session timeout, not the new-member timeout, so its parked request must keep it
+        // alive.
         member.is_new = false;
         member.session = Lease::IDLE;
         Some(member)

@@ -8,7 +8,7 @@ use super::group::{Cx, Group, GroupState};
 use logbus_model::ErrorCode;
 
 impl Group {
-    /// Handles a LeaveGroup: one rebalance for all who left.
+    /// Handles a LeaveGroup, with a single rebalance for all leaving members.
     pub(super) fn leave(&mut self, leave: &Leave, reasons: &[Option<String>], cx: &mut Cx<'_>) -> LeaveAnswer {
         let (mut members, mut left, mut first_reason) = (Vec::new(), Vec::new(), None);
         for (index, leaving) in leave.members.iter().enumerate() {

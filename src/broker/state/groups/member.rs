@@ -17,14 +17,15 @@ pub(super) struct Member {
     pub(super) client_host: Arc<str>,
     pub(super) rebalance_timeout_ms: i32,
     pub(super) session_timeout_ms: i32,
-    /// Preferred first.
+    /// Supported protocols, in order of preference.
     pub(super) protocols: Vec<Protocol>,
     pub(super) assignment: Bytes,
-    /// The JoinGroup that waits for the join phase to end. Changed through the group only, which counts them.
+    /// JoinGroup parked until the join phase ends. Only the group may change it, because the group counts them.
     pub(super) joining: Option<Token>,
-    /// The SyncGroup that waits for the leader's assignment.
+    /// SyncGroup parked until the leader's assignment is committed.
     pub(super) syncing: Option<Token>,
-    /// In its first join phase: it cannot send heartbeats yet, so waiting does not keep it alive.
+    /// Whether the member is in its first join phase. It cannot send heartbeats yet, and a parked request does not keep
+    /// it alive.
     pub(super) is_new: bool,
     pub(super) session: Lease,
 }
@@ -34,17 +35,17 @@ impl Member {
         self.instance_id.is_some()
     }
 
-    /// Whether the member is alive without a heartbeat: its request is parked with us.
+    /// Returns whether a parked request keeps the member alive without heartbeats.
     pub(super) fn is_waiting(&self) -> bool {
         !self.is_new && (self.joining.is_some() || self.syncing.is_some())
     }
 
-    /// Its metadata under `protocol`; empty where it does not speak it.
+    /// Returns the member's metadata for `protocol`, or empty bytes if it does not support it.
     pub(super) fn metadata(&self, protocol: &str) -> Bytes {
         self.protocols.iter().find(|p| *p.name == *protocol).map(|p| p.metadata.clone()).unwrap_or_default()
     }
 
-    /// Its most preferred protocol among the candidates.
+    /// Returns the member's most preferred protocol among the candidates.
     pub(super) fn vote<'a>(&self, candidates: &'a BTreeSet<Arc<str>>) -> Option<&'a Arc<str>> {
         self.protocols.iter().find_map(|p| candidates.get(&p.name))
     }
@@ -69,7 +70,7 @@ impl Member {
             instance_id: saved.instance_id,
             client_id: saved.client_id,
             client_host: saved.client_host,
-            // Records before version 1 have no rebalance timeout: the session's stood for it.
+            // Records before version 1 have no rebalance timeout, so use the session timeout.
             rebalance_timeout_ms: if saved.rebalance_timeout_ms < 0 {
                 saved.session_timeout_ms
             } else {

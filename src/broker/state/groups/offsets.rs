@@ -9,7 +9,7 @@ use super::open_transactions::OpenTransactions;
 use super::record::{CommittedOffset, Record};
 use logbus_model::{ErrorCode, LeaderEpoch, PartitionId, TimestampMs};
 
-/// Every committed offset of a shard.
+/// All committed offsets of a shard.
 #[derive(Debug, Default)]
 pub(super) struct Offsets {
     groups: HashMap<Arc<str>, GroupOffsets>,
@@ -18,7 +18,7 @@ pub(super) struct Offsets {
 #[derive(Debug, Default)]
 pub(super) struct GroupOffsets {
     topics: BTreeMap<Arc<str>, BTreeMap<PartitionId, CommittedOffset>>,
-    /// Commits on their way to the log. What is decided from `topics` alone must not overtake them.
+    /// Number of uncommitted offset writes. Decisions based only on `topics` must not overtake them.
     in_flight: usize,
 }
 
@@ -31,7 +31,7 @@ impl Offsets {
         self.groups.keys()
     }
 
-    /// Writes one committed record into the store.
+    /// Applies one committed record.
     pub(super) fn apply(
         &mut self,
         group: &Arc<str>,
@@ -99,9 +99,9 @@ pub(super) fn tombstone(group: &Arc<str>, topic: &Arc<str>, partition: Partition
 }
 
 impl Group {
-    /// Whether a commit may come from where it says it comes (`ClassicGroup.validateOffsetCommit`). One that is a part of a
-    /// transaction may come without a member, as producers once sent it, and in the middle of a rebalance: the transaction
-    /// ends before the next one begins.
+    /// Validates the member and generation of a commit (`ClassicGroup.validateOffsetCommit`). A transactional commit
+    /// may omit the member, as older producers do. It is also allowed during a rebalance, because the transaction ends
+    /// before the next one begins.
     pub(super) fn validate_commit(&self, commit: &Commit, is_transactional: bool) -> Result<(), ErrorCode> {
         let manages_itself = commit.generation < 0;
         if manages_itself && self.state == GroupState::Empty {
@@ -115,26 +115,26 @@ impl Group {
         } else if !is_transactional {
             return Err(ErrorCode::UnknownMemberId);
         }
-        // The member has its generation but not its assignment: it owns nothing to commit for.
+        // The member has its generation but no assignment yet, so it owns no partitions.
         if !is_transactional && self.state == GroupState::CompletingRebalance {
             return Err(ErrorCode::RebalanceInProgress);
         }
         Ok(())
     }
 
-    /// A commit is a sign of life.
+    /// Counts a commit as a heartbeat.
     pub(super) fn committed_by(&mut self, member_id: &str, cx: &mut Cx<'_>) {
         if matches!(self.state, GroupState::Stable | GroupState::PreparingRebalance) {
             self.keep_alive(member_id, cx.now, cx.timers);
         }
     }
 
-    /// Whether an operator may delete offsets of the group: of a consumers' group at any time, topic by topic.
+    /// Checks whether offsets may be deleted. A consumer group allows it in any state, and is then checked per topic.
     pub(super) fn validate_offset_delete(&self) -> Result<(), ErrorCode> {
         if self.state != GroupState::Empty && !self.is_consumers() { Err(ErrorCode::NonEmptyGroup) } else { Ok(()) }
     }
 
-    /// From when on the retention of an offset counts; none keeps it.
+    /// Returns the time from which an offset's retention counts, or `None` if it does not expire.
     pub(super) fn retention_base(&self, offset: &CommittedOffset) -> Option<TimestampMs> {
         match (&self.protocol_type, self.state) {
             (None, _) => Some(offset.committed_at),
@@ -149,14 +149,14 @@ impl Group {
     }
 }
 
-/// The records of a commit that was found valid, and its codes.
+/// Appends the records for a validated commit, and returns the error codes.
 pub(super) fn commit(group: &Arc<str>, commit: Commit, cx: &mut Cx<'_>) -> Vec<ErrorCode> {
     let wall = cx.now.wall;
     let expires_at = commit.retention_ms.map(|ms| wall + ms);
     let mut codes = Vec::with_capacity(commit.offsets.len());
     cx.out.records.reserve(commit.offsets.len());
     for part in commit.offsets {
-        // A UTF-16 count, as Java's; bytes are never fewer, so the cheap test goes first.
+        // The limit is in UTF-16 units, as in Java. The byte length is never smaller, so check it first.
         let limit = cx.config.offset_metadata_max;
         if part.metadata.len() > limit && part.metadata.encode_utf16().count() > limit {
             codes.push(ErrorCode::OffsetMetadataTooLarge);
@@ -181,7 +181,7 @@ pub(super) fn commit(group: &Arc<str>, commit: Commit, cx: &mut Cx<'_>) -> Vec<E
     codes
 }
 
-/// OffsetDelete: tombstones for what is there, and for what may be on its way.
+/// Handles OffsetDelete. Writes tombstones for existing offsets and for those that may be in flight.
 pub(super) fn delete(
     group: &Group,
     offsets: Option<&GroupOffsets>,
@@ -204,7 +204,7 @@ pub(super) fn delete(
     codes
 }
 
-/// Tombstones for the offsets of a group whose retention is over. True if none is left.
+/// Writes tombstones for a group's expired offsets. Returns `true` if no offset remains.
 pub(super) fn expire(
     id: &Arc<str>,
     group: Option<&Group>,
@@ -215,7 +215,7 @@ pub(super) fn expire(
     let now = cx.now.wall;
     let mut all = true;
     for (topic, partition, offset) in offsets.iter() {
-        // Offsets of a group that has no metadata are a simple consumer's.
+        // Offsets without group metadata belong to a simple consumer.
         let base = match group {
             Some(group) if group.subscribes_to(topic) => None,
             Some(group) => group.retention_base(offset),

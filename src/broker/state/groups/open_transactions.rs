@@ -1,4 +1,4 @@
-//! Offsets that were committed as a part of transactions (KIP-447): they count once a marker says that those did.
+//! Pending transactional offsets (KIP-447). They take effect when the commit marker is written.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -6,23 +6,23 @@ use std::sync::Arc;
 use super::record::CommittedOffset;
 use logbus_model::{PartitionId, ProducerId};
 
-/// The positions that open transactions hold.
+/// The pending offsets of all open transactions.
 #[derive(Debug, Default)]
 pub(super) struct OpenTransactions {
     of_producers: HashMap<ProducerId, Vec<HeldOffset>>,
-    /// How many transactions hold a position, by group.
+    /// Number of transactions with a pending offset, by group and partition.
     of_groups: HashMap<Arc<str>, HashMap<(Arc<str>, PartitionId), usize>>,
-    /// Counts what was held, for its order in the log.
+    /// Sequence number of the last pending offset, which preserves log order.
     last: u64,
 }
 
-/// A position that waits for the end of its transaction.
+/// An offset that waits for its transaction to end.
 #[derive(Debug)]
 pub(super) struct HeldOffset {
     pub(super) group: Arc<str>,
     pub(super) topic: Arc<str>,
     pub(super) partition: PartitionId,
-    /// None once a commit counts that stands behind this one in the log.
+    /// `None` once a commit that is later in the log has taken effect.
     pub(super) value: Option<CommittedOffset>,
     order: u64,
 }
@@ -34,7 +34,7 @@ impl HeldOffset {
 }
 
 impl OpenTransactions {
-    /// Holds a position until its transaction ends.
+    /// Adds a pending offset.
     pub(super) fn hold(
         &mut self,
         producer: ProducerId,
@@ -55,7 +55,7 @@ impl OpenTransactions {
         of_producer.push(HeldOffset { group: Arc::clone(group), topic, partition, value, order });
     }
 
-    /// Lets go of what a producer's transaction held.
+    /// Removes and returns the pending offsets of a producer's transaction.
     pub(super) fn end(&mut self, producer: ProducerId) -> Vec<HeldOffset> {
         let ended = self.of_producers.remove(&producer).unwrap_or_default();
         for held in &ended {
@@ -74,12 +74,12 @@ impl OpenTransactions {
         ended
     }
 
-    /// A position of a transaction counts from now on: what others hold from before does not any more.
+    /// Handles a transactional offset taking effect. It supersedes earlier pending offsets for the partition.
     pub(super) fn counts(&mut self, counted: &HeldOffset) {
         self.overtake(&counted.group, &counted.topic, counted.partition, counted.order);
     }
 
-    /// A commit outside of transactions counts at once.
+    /// Handles a non-transactional commit, which supersedes all pending offsets for the partition.
     pub(super) fn committed(&mut self, group: &str, topic: &str, partition: PartitionId) {
         if self.holds(group, topic, partition) {
             self.overtake(group, topic, partition, u64::MAX);
@@ -93,7 +93,7 @@ impl OpenTransactions {
         }
     }
 
-    /// A position was deleted, whoever holds it.
+    /// Handles a tombstone, which removes the partition's pending offsets from all transactions.
     pub(super) fn deleted(&mut self, group: &str, topic: &Arc<str>, partition: PartitionId) {
         if !self.holds(group, topic, partition) {
             return;
@@ -110,23 +110,23 @@ impl OpenTransactions {
         }
     }
 
-    /// Whether an open transaction holds a position: nobody knows yet where the group will stand.
+    /// Returns whether a partition has a pending offset, which makes its committed offset unstable.
     pub(super) fn holds(&self, group: &str, topic: &str, partition: PartitionId) -> bool {
         let positions = self.of_groups.get(group);
         positions.is_some_and(|positions| positions.contains_key(&(Arc::from(topic), partition)))
     }
 
-    /// Whether an open transaction holds a position of the group.
+    /// Returns whether the group has any pending offset.
     pub(super) fn holds_any(&self, group: &str) -> bool {
         self.of_groups.contains_key(group)
     }
 
-    /// All positions of a group that are held.
+    /// Returns the partitions of a group that have pending offsets.
     pub(super) fn of_group(&self, group: &str) -> impl Iterator<Item = (&Arc<str>, PartitionId)> {
         self.of_groups.get(group).into_iter().flatten().map(|((topic, partition), _)| (topic, *partition))
     }
 
-    /// Everything that is held.
+    /// Returns all pending offsets.
     pub(super) fn iter(&self) -> impl Iterator<Item = &HeldOffset> {
         self.of_producers.values().flatten()
     }

@@ -1,4 +1,4 @@
-//! What holds after any sequence of requests, time, commits, failures and fail-overs.
+//! Property tests over arbitrary sequences of requests, delays, commits, write failures and failovers.
 
 use std::collections::BTreeMap;
 
@@ -42,7 +42,7 @@ fn step() -> impl Strategy<Value = Step> {
     ]
 }
 
-/// A client that remembers what the answers told it.
+/// A client that keeps the state from its responses.
 #[derive(Clone, Debug, Default)]
 struct Client {
     member_id: String,
@@ -96,7 +96,7 @@ impl Play {
             Step::CommitNext => self.world.commit_next(),
             Step::FailNext => self.world.fail_next(ErrorCode::NotEnoughReplicas),
             Step::FailOver => {
-                // Requests whose write was cut off get no answer from the machine: their connection tells them.
+                // The state machine does not respond to requests whose write was lost. The connection fails them.
                 let lost: Vec<Token> =
                     self.world.writes.iter().flat_map(|outcome| outcome.replies.iter().map(|r| r.to)).collect();
                 self.sent.retain(|to| !lost.contains(to));
@@ -157,7 +157,7 @@ impl Play {
     fn check(&self, before: Option<(i32, GroupState)>, lost_leadership: bool) {
         let Some(group) = self.world.shard.groups.get(GROUP) else { return };
         let parked = group.members.values().filter(|m| m.joining.is_some()).count();
-        assert_eq!(parked, group.joining(), "the count of parked JoinGroups is off");
+        assert_eq!(parked, group.joining(), "wrong count of parked JoinGroups");
         for (instance, member) in &group.statics {
             assert_eq!(group.members[member].instance_id.as_ref(), Some(instance));
         }
@@ -167,7 +167,7 @@ impl Play {
         match group.state {
             GroupState::Empty => assert!(group.members.is_empty()),
             GroupState::PreparingRebalance => {
-                assert!(group.join_phase.is_some(), "a join phase without an end");
+                assert!(group.join_phase.is_some(), "the join phase has no deadline");
                 assert!(group.members.values().all(|m| m.syncing.is_none()));
             }
             GroupState::CompletingRebalance => {
@@ -176,12 +176,12 @@ impl Play {
             }
             GroupState::Stable => {
                 assert_eq!(parked, 0);
-                assert!(group.members.values().all(|m| m.syncing.is_none()), "stable, yet someone waits");
+                assert!(group.members.values().all(|m| m.syncing.is_none()), "a stable group has a parked SyncGroup");
                 assert!(group.protocol.is_some() && !group.members.is_empty());
             }
         }
         if let (Some((generation, _)), false) = (before, lost_leadership) {
-            assert!(group.generation >= generation, "generations went back");
+            assert!(group.generation >= generation, "the generation decreased");
         }
     }
 }
@@ -190,7 +190,7 @@ proptest! {
     #![proptest_config(ProptestConfig { cases: 400, ..ProptestConfig::default() })]
 
     #[test]
-    fn any_history_keeps_the_group_consistent_and_answers_everybody(steps in prop::collection::vec(step(), 1..120)) {
+    fn group_stays_consistent_and_every_request_completes(steps in prop::collection::vec(step(), 1..120)) {
         let mut world = World::new(GroupConfig { max_size: 3, ..GroupConfig::default() });
         world.immediate = false;
         let mut play = Play {
@@ -203,12 +203,12 @@ proptest! {
         };
         for step in steps {
             let before = play.world.shard.groups.get(GROUP).map(|g| (g.generation, g.state));
-            // Deletion and expiry may take acknowledged offsets away, and with them the group's history.
+            // Deletion and expiry can remove acknowledged offsets and reset the generation.
             let forgets = matches!(step, Step::DeleteGroup | Step::CommitNext | Step::FailOver | Step::Pass { .. });
             play.step(step);
             play.check(before, forgets);
         }
-        // Whatever happened, time and a working log answer every request.
+        // With enough time and a healthy log, every request gets a response.
         for _ in 0..40 {
             while !play.world.writes.is_empty() {
                 play.world.commit_next();
@@ -217,12 +217,12 @@ proptest! {
             play.learn();
         }
         for to in &play.sent {
-            prop_assert!(!play.world.waits(*to), "request {to:?} was never answered");
+            prop_assert!(!play.world.waits(*to), "request {to:?} got no response");
         }
     }
 
     #[test]
-    fn a_reloaded_shard_holds_what_the_live_one_held(steps in prop::collection::vec(step(), 1..80)) {
+    fn reloaded_shard_matches_the_live_one(steps in prop::collection::vec(step(), 1..80)) {
         let mut world = World::new(GroupConfig::default());
         world.immediate = false;
         let mut play = Play {

@@ -1,4 +1,4 @@
-//! Reads: OffsetFetch, ListGroups and DescribeGroups see what is committed.
+//! Read-only queries for OffsetFetch, ListGroups and DescribeGroups. They see committed state.
 
 use std::sync::Arc;
 
@@ -9,12 +9,12 @@ use super::record::CommittedOffset;
 use super::shard::Shard;
 use logbus_model::PartitionId;
 
-/// A group in a list.
+/// A group in a ListGroups response.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct GroupListing {
-    /// The group.
+    /// Group ID.
     pub group: Arc<str>,
-    /// `consumer`, `connect`, …; empty for a group that only stores offsets.
+    /// Protocol type, such as `consumer` or `connect`. Empty for a group that only stores offsets.
     pub protocol_type: Arc<str>,
     /// The state.
     pub state: GroupState,
@@ -25,48 +25,48 @@ pub struct GroupListing {
 pub struct GroupDescription {
     /// The state.
     pub state: GroupState,
-    /// `consumer`, `connect`, …, or empty.
+    /// Protocol type, such as `consumer` or `connect`, or empty.
     pub protocol_type: Arc<str>,
     /// The chosen protocol; empty unless the group is stable.
     pub protocol: Arc<str>,
-    /// The members, by id.
+    /// Members, sorted by ID.
     pub members: Vec<MemberDescription>,
 }
 
 /// A member of a described group.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct MemberDescription {
-    /// The member.
+    /// Member ID.
     pub member_id: Arc<str>,
     /// `group.instance.id`.
     pub instance_id: Option<Arc<str>>,
-    /// The client's id.
+    /// Client ID.
     pub client_id: Arc<str>,
-    /// The client's address.
+    /// Client address.
     pub client_host: Arc<str>,
-    /// Its metadata; empty unless the group is stable.
+    /// Member metadata. Empty unless the group is stable.
     pub metadata: Bytes,
-    /// Its assignment; empty unless the group is stable.
+    /// Member assignment. Empty unless the group is stable.
     pub assignment: Bytes,
 }
 
 impl Shard {
-    /// One committed offset.
+    /// Returns a group's committed offset for one partition.
     pub fn offset(&self, group: &str, topic: &str, partition: PartitionId) -> Option<&CommittedOffset> {
         self.offsets.get(group)?.get(topic, partition)
     }
 
-    /// Whether a transaction is open that will say where a group stands.
+    /// Returns whether an open transaction has a pending offset for the partition.
     pub fn is_unstable(&self, group: &str, topic: &str, partition: PartitionId) -> bool {
         self.open.holds(group, topic, partition)
     }
 
-    /// Every committed offset of a group, by topic and partition.
+    /// Returns all committed offsets of a group, sorted by topic and partition.
     pub fn offsets(&self, group: &str) -> impl Iterator<Item = (&Arc<str>, PartitionId, &CommittedOffset)> {
         self.offsets.get(group).into_iter().flat_map(|offsets| offsets.iter())
     }
 
-    /// Every group.
+    /// Lists all groups.
     pub fn list(&self) -> impl Iterator<Item = GroupListing> {
         self.groups.values().map(|group| GroupListing {
             group: group.id.clone(),
@@ -75,7 +75,7 @@ impl Shard {
         })
     }
 
-    /// One group with its members; none where it is unknown.
+    /// Describes a group and its members, or returns `None` if the group is unknown.
     pub fn describe(&self, group: &str) -> Option<GroupDescription> {
         self.groups.get(group).map(Group::describe)
     }
@@ -86,7 +86,7 @@ impl Shard {
         self.groups.values().filter(|group| group.protocol_type.is_some()).map(|group| (&group.id, group.rebalances))
     }
 
-    /// How many groups there are.
+    /// Returns the number of groups.
     pub fn group_count(&self) -> usize {
         self.groups.len()
     }

@@ -1,4 +1,4 @@
-//! From one generation to the next: the join phase, its end, and who is left behind.
+//! Rebalances: the join phase, the start of a new generation, and member expiry.
 
 use std::sync::Arc;
 
@@ -11,12 +11,12 @@ use super::timer::Timer;
 use crate::coordinator::Millis;
 use logbus_model::ErrorCode;
 
-/// The least wait before a join phase that nobody rejoined is looked at again. A rebalance timeout of zero would else
-/// spin until the sessions end.
+/// Minimum delay before retrying a join phase in which no member rejoined. Without it, a rebalance timeout of zero
+/// would spin until the sessions expire.
 const RETRY_FLOOR_MS: i64 = 1_000;
 
 impl Group {
-    /// Starts a rebalance where the state allows one, else sees whether the running one is complete.
+    /// Starts a rebalance, or tries to complete the join phase of the current one.
     pub(super) fn rebalance_or_complete(&mut self, cause: &Cause, cx: &mut Cx<'_>) {
         if self.state == GroupState::PreparingRebalance {
             self.maybe_complete_join(cx);
@@ -60,7 +60,7 @@ impl Group {
         cx.timers.push(phase.at(), Timer::Join(self.id.clone()));
     }
 
-    /// Ends the join phase if everybody is there. An initial one always lasts its time.
+    /// Completes the join phase if all members have joined. An initial join phase always runs to its deadline.
     pub(super) fn maybe_complete_join(&mut self, cx: &mut Cx<'_>) {
         if self.state == GroupState::PreparingRebalance && self.previous != GroupState::Empty && self.everyone_joined()
         {
@@ -68,7 +68,7 @@ impl Group {
         }
     }
 
-    /// The timer of the join phase.
+    /// Handles the join phase timer.
     pub(super) fn join_phase_due(&mut self, at: Millis, cx: &mut Cx<'_>) {
         match self.join_phase {
             Some(JoinPhase::Initial { at: due, delay_ms, remaining_ms }) if due == at => {
@@ -90,8 +90,8 @@ impl Group {
         }
     }
 
-    /// Ends the join phase: dynamic members that did not rejoin are out, static ones stay, and the next generation
-    /// begins. An emptied group is written down; one with members waits for the leader's assignment.
+    /// Completes the join phase and starts the next generation. Dynamic members that did not rejoin are removed, and
+    /// static members stay. An empty group is persisted. Otherwise the group waits for the leader's assignment.
     pub(super) fn complete_join(&mut self, cx: &mut Cx<'_>) {
         self.join_phase = None;
         self.new_member_added = false;
@@ -127,7 +127,7 @@ impl Group {
             self.keep_alive(&id, cx.now, cx.timers);
             if let Some(member) = self.members.get_mut(&id) {
                 member.is_new = false;
-                // What it held in the last generation is no assignment of this one.
+                // The previous generation's assignment is no longer valid.
                 member.assignment = Bytes::new();
             }
             self.pending_syncs.insert(id);
@@ -137,7 +137,7 @@ impl Group {
         cx.timers.push(at, Timer::Sync(self.id.clone()));
     }
 
-    /// Sees that the leader is one of those who rejoined. False if nobody did.
+    /// Ensures that the leader is a member that rejoined. Returns `false` if no member did.
     fn elect_joined_leader(&mut self) -> bool {
         let leader_joined =
             self.leader.as_ref().and_then(|id| self.members.get(id)).is_some_and(|leader| leader.joining.is_some());
@@ -153,7 +153,7 @@ impl Group {
         }
     }
 
-    /// The timer of the wait for SyncGroup: members that never asked for their assignment are out.
+    /// Handles the SyncGroup timer by removing the members that never sent SyncGroup.
     pub(super) fn sync_due(&mut self, at: Millis, cx: &mut Cx<'_>) {
         if self.sync_deadline != Some(at) {
             return;
@@ -170,7 +170,7 @@ impl Group {
         }
     }
 
-    /// The timer of a session. Members whose request is parked here are alive; their session starts anew with the answer.
+    /// Handles a session timer. A member with a parked request is alive, and its session restarts with the response.
     pub(super) fn session_due(&mut self, member_id: &str, cx: &mut Cx<'_>) {
         if self.pending_joins.contains_key(member_id) {
             self.remove(member_id);
@@ -195,15 +195,15 @@ impl Group {
         }
     }
 
-    /// Kafka ends even an initial join phase when an expiry leaves only members that have joined. With members left the
-    /// phase's own timer is as good, and keeps its promise; with none left there is nothing to wait for.
+    /// Kafka completes even an initial join phase when an expiry leaves only members that have joined. Here the initial
+    /// delay is honored while members remain. If none remain, there is nothing to wait for.
     fn complete_join_unless_initial(&mut self, cx: &mut Cx<'_>) {
         if self.previous != GroupState::Empty || self.members.is_empty() {
             self.complete_join(cx);
         }
     }
 
-    /// Removes a member and answers what it waits for with UNKNOWN_MEMBER_ID, so that one still alive joins again.
+    /// Removes a member and fails its parked requests with UNKNOWN_MEMBER_ID, so that a live client rejoins.
     pub(super) fn expel(&mut self, member_id: &str, cx: &mut Cx<'_>) {
         self.answer_join(member_id, JoinAnswer::error(ErrorCode::UnknownMemberId, Arc::from("")), cx.out);
         if let Some(to) = self.members.get_mut(member_id).and_then(|m| m.syncing.take()) {
@@ -212,7 +212,7 @@ impl Group {
         self.remove(member_id);
     }
 
-    /// Ends every parked SyncGroup with `error`, and the assignments with them.
+    /// Fails every parked SyncGroup with `error` and clears the assignments.
     pub(super) fn fail_syncs(&mut self, error: ErrorCode, cx: &mut Cx<'_>) {
         let ids: Vec<Arc<str>> = self.members.keys().cloned().collect();
         for id in ids {

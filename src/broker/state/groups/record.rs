@@ -1,4 +1,4 @@
-//! What the machine persists, free of its encoding.
+//! Records of the group coordinator, in decoded form.
 
 use std::sync::Arc;
 
@@ -6,31 +6,31 @@ use bytes::Bytes;
 
 use logbus_model::{LeaderEpoch, Offset, PartitionId, TimestampMs, Uuid};
 
-/// One record of `__consumer_offsets` that this machine writes and reads.
+/// A `__consumer_offsets` record.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Record {
     /// A committed offset, or its tombstone.
     Offset {
-        /// The group.
+        /// Group ID.
         group: Arc<str>,
-        /// The topic.
+        /// Topic name.
         topic: Arc<str>,
-        /// The partition.
+        /// Partition index.
         partition: PartitionId,
-        /// The offset; none is a tombstone.
+        /// The offset, or `None` for a tombstone.
         value: Option<CommittedOffset>,
     },
     /// A classic group's metadata, or its tombstone.
     Group {
-        /// The group.
+        /// Group ID.
         group: Arc<str>,
-        /// The metadata; none is a tombstone.
+        /// The metadata, or `None` for a tombstone.
         value: Option<GroupMetadata>,
     },
 }
 
 impl Record {
-    /// The group that the record is about.
+    /// Returns the record's group ID.
     pub fn group(&self) -> &Arc<str> {
         match self {
             Record::Offset { group, .. } | Record::Group { group, .. } => group,
@@ -38,35 +38,35 @@ impl Record {
     }
 }
 
-/// A committed position.
+/// A committed offset.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct CommittedOffset {
     /// The next offset to read.
     pub offset: Offset,
     /// The leader epoch of the last record consumed, or [`LeaderEpoch::NONE`].
     pub leader_epoch: LeaderEpoch,
-    /// What the client attached.
+    /// Client-supplied metadata.
     pub metadata: Arc<str>,
-    /// When the commit was handled.
+    /// Commit timestamp.
     pub committed_at: TimestampMs,
-    /// When it expires, if the client asked for a retention of its own (OffsetCommit versions 2 to 4).
+    /// Expiry time, if the client requested its own retention (OffsetCommit versions 2 to 4).
     pub expires_at: Option<TimestampMs>,
-    /// The topic's id; zero in what older versions stored.
+    /// Topic ID, or zero in records written by older versions.
     pub topic_id: Uuid,
 }
 
 impl CommittedOffset {
-    /// Whether it was committed for the topic of this id, as far as both are known: zero is any
+    /// Returns whether the offset belongs to the topic with this ID. A zero ID on either side matches any topic
     /// (`OffsetMetadataManager.isMismatchedTopicId`).
     pub fn is_of(&self, topic_id: Uuid) -> bool {
         self.topic_id.is_zero() || topic_id.is_zero() || self.topic_id == topic_id
     }
 }
 
-/// A group as its last completed rebalance (or its emptying) left it.
+/// A group's state after its last completed rebalance, or after it became empty.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct GroupMetadata {
-    /// The kind of protocol, `consumer` or `connect`; empty where none is known.
+    /// Protocol type, such as `consumer` or `connect`. Empty if unknown.
     pub protocol_type: Arc<str>,
     /// The generation.
     pub generation: i32,
@@ -74,7 +74,7 @@ pub struct GroupMetadata {
     pub protocol: Option<Arc<str>>,
     /// The leader's member id.
     pub leader: Option<Arc<str>>,
-    /// When the group entered its state.
+    /// Time of the last state change.
     pub state_since: TimestampMs,
     /// The members and their assignments.
     pub members: Vec<MemberMetadata>,
@@ -83,20 +83,20 @@ pub struct GroupMetadata {
 /// One member in [`GroupMetadata`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct MemberMetadata {
-    /// The id that the coordinator gave it.
+    /// Member ID assigned by the coordinator.
     pub member_id: Arc<str>,
     /// `group.instance.id` of a static member.
     pub instance_id: Option<Arc<str>>,
-    /// The client's id.
+    /// Client ID.
     pub client_id: Arc<str>,
-    /// The client's address, `/127.0.0.1`.
+    /// Client address, such as `/127.0.0.1`.
     pub client_host: Arc<str>,
-    /// How long a rebalance waits for it.
+    /// Maximum time that a rebalance waits for the member.
     pub rebalance_timeout_ms: i32,
-    /// How long it may be silent.
+    /// Session timeout.
     pub session_timeout_ms: i32,
-    /// Its metadata under the chosen protocol.
+    /// The member's metadata for the chosen protocol.
     pub subscription: Bytes,
-    /// What the leader assigned to it.
+    /// The member's assignment.
     pub assignment: Bytes,
 }

@@ -1,6 +1,5 @@
-//! Static members that took another's place under a new id, as long as the log does not know.
-//!
-//! A group keeps them, and they are rules of a group.
+//! Static member replacements that are not committed to the log yet. The group stores them so that it can roll them
+//! back.
 
 use std::sync::Arc;
 
@@ -10,7 +9,7 @@ use super::member::Member;
 use super::record::GroupMetadata;
 use crate::coordinator::Lease;
 
-/// What a static member was before another process took its place in a stable group.
+/// A static member's state before another process replaced it in a stable group.
 #[derive(Debug)]
 pub(super) struct Replacement {
     new_id: Arc<str>,
@@ -33,14 +32,14 @@ impl Replacement {
 }
 
 impl Group {
-    /// A record of this group is in the log, and with it the ids that it names.
+    /// Drops the pending replacements whose new IDs are in a committed group record.
     pub(super) fn replacements_written(&mut self, saved: &GroupMetadata) {
         self.unwritten.retain(|r| saved.members.iter().all(|member| member.member_id != r.new_id));
     }
 
-    /// A record of this group did not reach the log: members whose new id only it named have their old one again, as
-    /// in Kafka (`updateStaticMemberThenRebalanceOrCompleteJoin` of its `GroupMetadataManager`). Another coordinator
-    /// would know them by no other. A group that has left that generation writes its members with the next.
+    /// Rolls back the replacements in a group record that could not be written, as Kafka does
+    /// (`GroupMetadataManager.updateStaticMemberThenRebalanceOrCompleteJoin`). Another coordinator would know these
+    /// members only by their old IDs. A group that has left this generation persists its members with the next one.
     pub(super) fn replacements_lost(&mut self, saved: &GroupMetadata, cx: &mut Cx<'_>) {
         if self.state != GroupState::Stable || self.generation != saved.generation {
             return;
@@ -49,7 +48,7 @@ impl Group {
             self.unwritten.iter().rposition(|r| saved.members.iter().any(|member| member.member_id == r.new_id))
         {
             let lost = self.unwritten.remove(at);
-            // Replaced once more since: the later one has the older id to go back to.
+            // The member was replaced again, so the later replacement inherits the ID to roll back to.
             if let Some(later) = self.unwritten.iter_mut().find(|r| r.old_id == lost.new_id) {
                 *later = Replacement { new_id: later.new_id.clone(), ..lost };
                 continue;

@@ -1,4 +1,4 @@
-//! The machine itself: routes commands to groups, applies committed records, and keeps time.
+//! The group coordinator shard. It routes commands to groups, applies committed records and runs timers.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -66,7 +66,7 @@ impl Machine for Shard {
             }
             Record::Group { group, value: Some(saved) } => self.apply_group(group, saved, now, &mut out),
             Record::Group { group, value: None } => {
-                // Whoever joined between the deletion and its commit keeps the group.
+                // Keep the group if a member joined before the deletion was committed.
                 let alive = self.groups.get(&group).is_some_and(|g| !self.loading && !g.is_abandoned());
                 if !alive {
                     self.groups.remove(&group);
@@ -78,7 +78,7 @@ impl Machine for Shard {
 
     fn apply_in_transaction(&mut self, producer: ProducerId, record: Record, now: Now) -> Replies<Answer> {
         let Record::Offset { group, topic, partition, value: Some(value) } = record else {
-            // Nothing else is ever written in a transaction.
+            // Only offset commits are ever written in a transaction.
             return self.apply(record, now);
         };
         self.commit_landed(&group, value.committed_at);
@@ -246,7 +246,7 @@ impl Shard {
         let group_id = join.group.clone();
         let kept = self.with_group(&group_id, now, &mut out, |group, cx| {
             group.join(to, join, ClientReason(reason), cx);
-            // The log learns of a group before its members do. One that took nobody in was never there.
+            // Persist a new group before its members get responses. A new group that accepted no member is dropped.
             let kept = !is_new || !group.members.is_empty() || !group.pending_joins.is_empty();
             if is_new && kept && cx.out.records.is_empty() {
                 cx.out.records.push(group.newborn_record());
@@ -282,7 +282,8 @@ impl Shard {
         }
     }
 
-    /// A commit is in the log. Offsets without a group are a consumer's that manages its own partitions: a simple group.
+    /// Handles a committed offset write. Offsets without a group come from a consumer with manual assignment, and
+    /// create a simple group.
     fn commit_landed(&mut self, group: &Arc<str>, committed_at: TimestampMs) {
         if !self.loading {
             self.offsets.landed(group);
@@ -359,7 +360,7 @@ impl Shard {
     fn delete_group(&self, group: &str, out: &mut Outcome) -> ErrorCode {
         let Some(group) = self.groups.get(group) else { return ErrorCode::GroupIdNotFound };
         let offsets = self.offsets.get(&group.id);
-        // A commit on its way would outlive the group: someone is using it.
+        // A commit in flight would outlive the group, and shows that the group is in use.
         if group.state != GroupState::Empty || offsets.is_some_and(|o| o.is_busy()) {
             return ErrorCode::NonEmptyGroup;
         }
@@ -408,16 +409,16 @@ impl Shard {
         self.timers.push(now.after(self.config.offsets_retention_check_interval_ms.max(1)), Timer::Expiry);
     }
 
-    /// Tombstones for offsets whose retention is over, and for groups that are left with nothing.
+    /// Writes tombstones for expired offsets, and for groups with no members and no offsets left.
     fn expire_offsets(&mut self, now: Now, out: &mut Outcome) {
         let Shard { config, groups, timers, events, offsets, open, .. } = self;
         let cx = &mut Cx { config, timers, events, now, out };
         for id in offsets.groups() {
-            let (group, Some(held)) = (groups.get(id), offsets.get(id)) else { continue };
-            if held.is_busy() {
+            let (group, Some(stored)) = (groups.get(id), offsets.get(id)) else { continue };
+            if stored.is_busy() {
                 continue;
             }
-            let none_left = offsets::expire(id, group, held, open, cx);
+            let none_left = offsets::expire(id, group, stored, open, cx);
             if none_left && group.is_some_and(Group::is_abandoned) {
                 cx.out.records.push(Record::Group { group: id.clone(), value: None });
             }
@@ -430,12 +431,12 @@ impl Shard {
 }
 
 impl Group {
-    /// Nobody is in it and nobody is about to be.
+    /// Returns whether the group has no members and no pending members.
     fn is_abandoned(&self) -> bool {
         self.state == GroupState::Empty && self.pending_joins.is_empty()
     }
 
-    /// The record of a group that has not had a generation yet.
+    /// Returns the record of a group that has no generation yet.
     fn newborn_record(&self) -> Record {
         let value = GroupMetadata {
             protocol_type: Arc::from(""),

@@ -1,4 +1,4 @@
-//! The group protocol, rule by rule.
+//! Tests of the classic group protocol.
 
 mod events;
 mod offsets;
@@ -20,7 +20,7 @@ fn world() -> World {
 // Joining
 
 #[test]
-fn a_new_dynamic_member_is_told_its_id_and_joins_with_it() {
+fn new_dynamic_member_gets_its_id_and_rejoins() {
     let mut w = world();
     let first = w.join(joiner("app"));
     assert_eq!(w.joined(first).error, ErrorCode::MemberIdRequired);
@@ -44,7 +44,7 @@ fn clients_before_version_4_join_at_once() {
 }
 
 #[test]
-fn an_id_that_nobody_joins_with_is_forgotten_after_the_session_timeout() {
+fn pending_member_id_expires_after_session_timeout() {
     let mut w = world();
     w.join(joiner("app"));
     w.pass(10_000);
@@ -53,7 +53,7 @@ fn an_id_that_nobody_joins_with_is_forgotten_after_the_session_timeout() {
 }
 
 #[test]
-fn a_member_id_in_an_unknown_group_is_unknown_and_leaves_no_group() {
+fn join_with_member_id_does_not_create_a_group() {
     let mut w = world();
     let join = w.join(Join { member_id: "ghost".into(), ..joiner("app") });
     assert_eq!((w.joined(join).error, &*w.joined(join).member_id), (ErrorCode::UnknownMemberId, "ghost"));
@@ -61,7 +61,7 @@ fn a_member_id_in_an_unknown_group_is_unknown_and_leaves_no_group() {
 }
 
 #[test]
-fn joining_without_protocols_is_refused_and_leaves_no_group() {
+fn join_without_protocols_does_not_create_a_group() {
     let mut w = world();
     let join = w.join(Join { protocols: Vec::new(), ..joiner("app") });
     assert_eq!(w.joined(join).error, ErrorCode::InconsistentGroupProtocol);
@@ -69,7 +69,7 @@ fn joining_without_protocols_is_refused_and_leaves_no_group() {
 }
 
 #[test]
-fn protocols_that_do_not_meet_are_refused() {
+fn rejects_incompatible_protocols() {
     let mut w = world();
     w.stable("a");
     let other = w.join(Join { protocols: vec![protocol("sticky", &["t"])], ..joiner("b") });
@@ -79,7 +79,7 @@ fn protocols_that_do_not_meet_are_refused() {
 }
 
 #[test]
-fn the_protocol_most_members_prefer_among_the_common_ones_is_chosen() {
+fn selects_the_most_preferred_common_protocol() {
     let mut w = world();
     let offers = [["range", "sticky"], ["sticky", "range"], ["sticky", "range"]];
     let mut joins = Vec::new();
@@ -95,7 +95,7 @@ fn the_protocol_most_members_prefer_among_the_common_ones_is_chosen() {
 }
 
 #[test]
-fn the_initial_delay_grows_while_members_come_up_to_the_rebalance_timeout() {
+fn initial_delay_extends_up_to_the_rebalance_timeout() {
     let mut w = world();
     let impatient = |name: &str| Join { requires_known_member_id: false, rebalance_timeout_ms: 8_000, ..joiner(name) };
     let first = w.join(impatient("m0"));
@@ -103,13 +103,13 @@ fn the_initial_delay_grows_while_members_come_up_to_the_rebalance_timeout() {
         w.pass(2_500);
         w.join(impatient(&format!("m{i}")));
     }
-    assert!(w.waits(first), "7.5 s: members kept coming");
+    assert!(w.waits(first), "7.5 s: new members extended the delay");
     w.pass(600);
     assert_eq!(w.joined(first).members.len(), 4, "8.1 s: the rebalance timeout is used up");
 }
 
 #[test]
-fn only_the_leader_learns_who_else_joined() {
+fn only_the_leader_gets_the_member_list() {
     let mut w = world();
     let (a, join_a) = w.join_dynamic("a");
     let (_, join_b) = w.join_dynamic("b");
@@ -120,7 +120,7 @@ fn only_the_leader_learns_who_else_joined() {
 }
 
 #[test]
-fn a_group_that_is_full_refuses_the_next_member() {
+fn full_group_rejects_new_members() {
     let mut w = World::new(GroupConfig { max_size: 1, ..GroupConfig::default() });
     w.stable("a");
     let join = w.join(joiner("b"));
@@ -128,7 +128,7 @@ fn a_group_that_is_full_refuses_the_next_member() {
 }
 
 #[test]
-fn a_second_join_of_the_same_member_takes_the_place_of_the_first() {
+fn second_join_replaces_the_parked_one() {
     let mut w = world();
     let (a, first) = w.join_dynamic("a");
     let second = w.join(Join { member_id: a, ..joiner("a") });
@@ -140,7 +140,7 @@ fn a_second_join_of_the_same_member_takes_the_place_of_the_first() {
 // Rebalancing
 
 #[test]
-fn a_newcomer_starts_a_rebalance_that_the_others_learn_by_heartbeat() {
+fn new_member_triggers_rebalance_reported_by_heartbeat() {
     let mut w = world();
     let a = w.stable("a");
     let (b, join_b) = w.join_dynamic("b");
@@ -157,7 +157,7 @@ fn a_newcomer_starts_a_rebalance_that_the_others_learn_by_heartbeat() {
 }
 
 #[test]
-fn dynamic_members_that_do_not_rejoin_in_time_are_out() {
+fn removes_dynamic_members_that_do_not_rejoin() {
     let mut w = world();
     let a = w.stable("a");
     let (b, join_b) = w.join_dynamic("b");
@@ -172,7 +172,7 @@ fn dynamic_members_that_do_not_rejoin_in_time_are_out() {
 }
 
 #[test]
-fn a_follower_with_nothing_new_keeps_its_generation_and_a_leader_starts_a_rebalance() {
+fn unchanged_rejoin_rebalances_only_for_the_leader() {
     let mut w = world();
     let (a, _) = w.join_dynamic("a");
     let (b, _) = w.join_dynamic("b");
@@ -199,7 +199,7 @@ fn a_follower_with_a_new_subscription_starts_a_rebalance() {
 }
 
 #[test]
-fn a_member_that_lost_its_join_answer_gets_it_again() {
+fn retried_join_gets_the_same_response() {
     let mut w = world();
     let (a, first) = w.join_dynamic("a");
     w.pass(3_000);
@@ -208,7 +208,7 @@ fn a_member_that_lost_its_join_answer_gets_it_again() {
 }
 
 #[test]
-fn members_that_never_ask_for_their_assignment_are_out() {
+fn removes_members_that_never_sync() {
     let mut w = world();
     let (a, _) = w.join_dynamic("a");
     let (b, _) = w.join_dynamic("b");
@@ -224,7 +224,7 @@ fn members_that_never_ask_for_their_assignment_are_out() {
 }
 
 #[test]
-fn a_silent_member_is_expelled_after_its_session_timeout() {
+fn removes_member_after_session_timeout() {
     let mut w = world();
     let a = w.stable("a");
     w.pass(9_999);
@@ -255,7 +255,7 @@ fn a_member_whose_request_is_parked_needs_no_heartbeat() {
 }
 
 #[test]
-fn a_wall_clock_that_jumps_expires_nobody() {
+fn wall_clock_jump_does_not_expire_sessions() {
     let mut w = world();
     let a = w.stable("a");
     w.now.wall = w.now.wall + 3_600_000;
@@ -283,7 +283,7 @@ fn sync_and_heartbeat_check_member_generation_and_protocol() {
 }
 
 #[test]
-fn nobody_gets_an_assignment_before_it_is_in_the_log() {
+fn assignment_is_sent_only_after_commit() {
     let mut w = world();
     let (a, _) = w.join_dynamic("a");
     w.pass(3_000);
@@ -297,7 +297,7 @@ fn nobody_gets_an_assignment_before_it_is_in_the_log() {
 }
 
 #[test]
-fn an_assignment_that_cannot_be_written_sends_everybody_back_to_join() {
+fn failed_assignment_write_triggers_rebalance() {
     let mut w = world();
     let (a, _) = w.join_dynamic("a");
     w.pass(3_000);
@@ -338,7 +338,7 @@ fn a_leader_that_syncs_twice_writes_one_assignment() {
 // Leaving
 
 #[test]
-fn the_last_member_to_leave_empties_the_group_and_the_log_knows() {
+fn last_leave_persists_an_empty_group() {
     let mut w = world();
     let a = w.stable("a");
     assert_eq!(w.leave(&[(&a, None), ("ghost", None)]), [ErrorCode::None, ErrorCode::UnknownMemberId]);
@@ -361,7 +361,7 @@ fn a_pending_member_may_leave() {
 }
 
 #[test]
-fn an_operator_removes_a_static_member_by_its_instance_alone() {
+fn admin_removes_static_member_by_instance_id() {
     let mut w = world();
     w.join(static_joiner("i", "1"));
     w.pass(3_000);
@@ -369,10 +369,10 @@ fn an_operator_removes_a_static_member_by_its_instance_alone() {
     assert_eq!(w.state(), GroupState::Empty);
 }
 
-// Fail-over
+// Failover
 
 #[test]
-fn another_coordinator_finds_the_group_stable_with_its_assignments() {
+fn failover_restores_stable_group_and_assignments() {
     let mut w = world();
     let a = w.stable("a");
     assert_eq!(w.commit(&a, 1, "t", 5), ErrorCode::None);
@@ -382,11 +382,11 @@ fn another_coordinator_finds_the_group_stable_with_its_assignments() {
     let sync = w.sync(&a, 1, &[]);
     assert_eq!(w.synced(sync).assignment, "all");
     w.pass(10_000);
-    assert_eq!(w.state(), GroupState::Empty, "sessions run anew from the fail-over on");
+    assert_eq!(w.state(), GroupState::Empty, "sessions restart at the failover");
 }
 
 #[test]
-fn requests_parked_at_a_coordinator_that_loses_its_partition_look_for_the_next_one() {
+fn unload_fails_parked_requests_with_not_coordinator() {
     let mut w = world();
     let (_, join) = w.join_dynamic("a");
     w.fail_over();

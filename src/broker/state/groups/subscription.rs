@@ -1,4 +1,4 @@
-//! What a consumer's metadata says of its topics.
+//! Parsing of consumer subscriptions.
 
 use std::collections::BTreeSet;
 
@@ -8,11 +8,11 @@ use logbus_wire::codec::Reader;
 use logbus_wire::records::consumer_protocol::ConsumerProtocolSubscription;
 use logbus_wire::schema::Message;
 
-/// The protocol type under which members' metadata is a consumer's subscription.
+/// Protocol type whose member metadata is a consumer subscription.
 pub(super) const CONSUMER: &str = "consumer";
 
-/// The topics in one member's metadata. Every version of the subscription begins as version 0 does, so version 0 is what
-/// is read. None if the bytes do not follow the schema: members may say what they like.
+/// Returns the topics in a member's metadata. Every subscription version starts like version 0, so only that is parsed.
+/// Returns `None` for malformed metadata, because members can send arbitrary bytes.
 pub(super) fn topics(metadata: &Bytes) -> Option<BTreeSet<String>> {
     let mut input = Reader::new(metadata.clone());
     let version = input.i16().ok()?;

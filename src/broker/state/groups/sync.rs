@@ -13,7 +13,7 @@ use crate::coordinator::Token;
 use logbus_model::ErrorCode;
 
 impl Group {
-    /// Handles a SyncGroup. A follower's is parked until the leader's has reached the log.
+    /// Handles a SyncGroup. The request is parked until the leader's assignment is committed.
     pub(super) fn sync(&mut self, to: Token, sync: Sync, cx: &mut Cx<'_>) {
         if let Err(error) = self.validate_sync(&sync) {
             cx.out.reply(to, Answer::Sync(SyncAnswer::error(error)));
@@ -29,7 +29,7 @@ impl Group {
                     cx.out.reply(old, Answer::Sync(SyncAnswer::error(ErrorCode::RebalanceInProgress)));
                 }
                 self.synced(&sync.member_id);
-                // A second SyncGroup of the leader must not write a second assignment beside the first.
+                // A repeated SyncGroup from the leader must not write a second assignment.
                 if self.is_leader(&sync.member_id) && !self.assignment_in_flight {
                     self.assignment_in_flight = true;
                     let assignments: HashMap<String, Bytes> = sync.assignments.into_iter().collect();
@@ -70,7 +70,7 @@ impl Group {
         }
     }
 
-    /// The leader's assignment is in the log: hand it out, unless the group has moved on since.
+    /// Sends the committed assignment to the members, unless the group has moved on.
     pub(super) fn assignment_committed(&mut self, saved: &GroupMetadata, cx: &mut Cx<'_>) {
         let still_awaited = self.state == GroupState::CompletingRebalance
             && self.assignment_in_flight
@@ -86,13 +86,13 @@ impl Group {
             if let Some(to) = member.syncing.take() {
                 let answer = self.sync_answer(saved.assignment.clone());
                 cx.out.reply(to, Answer::Sync(answer));
-                // The session ran while the assignment was awaited, and its end was let pass.
+                // The session timer was ignored while the request was parked, so restart it.
                 self.keep_alive(&saved.member_id, cx.now, cx.timers);
             }
         }
     }
 
-    /// The leader's assignment did not reach the log: everybody joins again.
+    /// Starts a new rebalance after the assignment could not be written.
     pub(super) fn assignment_lost(&mut self, saved: &GroupMetadata, error: ErrorCode, cx: &mut Cx<'_>) {
         let still_awaited = self.state == GroupState::CompletingRebalance
             && self.assignment_in_flight
@@ -119,7 +119,7 @@ impl Group {
                 self.keep_alive(&beat.member_id, cx.now, cx.timers);
                 ErrorCode::RebalanceInProgress
             }
-            // A member may beat as soon as its JoinGroup is answered, before it has its assignment.
+            // A member may send heartbeats after its JoinGroup response, before it has its assignment.
             GroupState::CompletingRebalance | GroupState::Stable => {
                 self.keep_alive(&beat.member_id, cx.now, cx.timers);
                 ErrorCode::None

@@ -1,4 +1,4 @@
-//! What a group's deadlines are for.
+//! Timer types of the group coordinator.
 
 use std::sync::Arc;
 
@@ -7,15 +7,15 @@ use crate::coordinator;
 /// The deadlines of one shard.
 pub(super) type Timers = coordinator::Timers<Timer>;
 
-/// What a deadline is for.
+/// The event that a deadline triggers.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Timer {
-    /// The session of a member, or of a pending one.
+    /// Session timeout of a member or pending member.
     Session(Arc<str>, Arc<str>),
     /// The end of a group's join phase.
     Join(Arc<str>),
     /// The end of the wait for SyncGroup.
     Sync(Arc<str>),
-    /// The next look for expired offsets.
+    /// The next check for expired offsets.
     Expiry,
 }

@@ -1,4 +1,4 @@
-//! One record after another turns an image into the next. The image and its parts are one structure in several files.
+//! Applies metadata records to a [`MetadataImage`], whose implementation is spread over several files.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -13,51 +13,52 @@ use logbus_wire::records::metadata::{
     MetadataRecord, PartitionChangeRecord, PartitionRecord, RegisterBrokerRecord, TopicRecord,
 };
 
-/// A record that does not fit the image it is applied to. The log is wrong, or was read from the wrong place: a broker
-/// must not go on with it.
+/// A record that is inconsistent with the image. The log is corrupt or was read from the wrong position, and the broker
+/// must not continue.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ApplyError {
-    /// A topic that the image has not.
-    #[error("metadata record names topic id {0}, which does not exist")]
+    /// The topic does not exist.
+    #[error("metadata record refers to topic id {0}, which does not exist")]
     UnknownTopic(Uuid),
-    /// A partition that the topic has not, or one that would leave a gap.
-    #[error("metadata record names partition {partition} of topic id {topic}, which has {count} partitions")]
+    /// The partition does not exist, or creating it would leave a gap.
+    #[error("metadata record refers to partition {partition} of topic id {topic}, whose partition count is {count}")]
     UnknownPartition {
-        /// The topic.
+        /// Topic ID.
         topic: Uuid,
-        /// The partition.
+        /// Partition index.
         partition: PartitionId,
-        /// How many there are.
+        /// Number of partitions in the topic.
         count: usize,
     },
-    /// A broker that is not registered, or not with that epoch.
-    #[error("metadata record names broker {id} with epoch {epoch}, which is not registered")]
+    /// The broker is not registered with this epoch.
+    #[error("metadata record refers to broker {id} with epoch {epoch}, which is not registered")]
     UnknownBroker {
-        /// The broker.
+        /// Broker ID.
         id: i32,
-        /// Its epoch in the record.
+        /// Broker epoch in the record.
         epoch: i64,
     },
-    /// A topic record whose name or id is taken.
+    /// The topic name or ID already exists.
     #[error("metadata record creates topic {0}, which already exists")]
     TopicExists(String),
-    /// A name that no topic may have.
-    #[error("metadata record names a topic badly: {0}")]
+    /// The topic name is invalid.
+    #[error("metadata record has an invalid topic name: {0}")]
     TopicName(#[from] TopicNameError),
-    /// Another number of directories than replicas.
+    /// The number of directories differs from the number of replicas.
     #[error(
-        "metadata record gives partition {partition} of topic id {topic} another number of directories than replicas"
+        "metadata record for partition {partition} of topic id {topic} has different numbers of directories and \
+         replicas"
     )]
     Directories {
-        /// The topic.
+        /// Topic ID.
         topic: Uuid,
-        /// The partition.
+        /// Partition index.
         partition: PartitionId,
     },
-    /// A kind of configuration this build does not know.
-    #[error("metadata record sets configuration of resource type {0}, which this version does not know")]
+    /// The config resource type is unknown.
+    #[error("metadata record sets a config for resource type {0}, which this version does not support")]
     ConfigKind(i8),
-    /// A cluster that is still moving away from ZooKeeper.
+    /// The cluster is still migrating from ZooKeeper.
     #[error(
         "the metadata log belongs to a cluster in migration from ZooKeeper (state {0}); finish the migration with Apache Kafka 3.9 first"
     )]
@@ -65,11 +66,11 @@ pub enum ApplyError {
 }
 
 impl MetadataImage {
-    /// Applies one record, noting in `changes` what it touched. Transaction markers change nothing here: the loader
-    /// keeps a transaction's records back until it ends.
+    /// Applies one record and adds what it changed to `changes`. Transaction markers have no effect here, because the
+    /// loader buffers a transaction's records until it ends.
     ///
     /// # Errors
-    /// When the record contradicts the image; the image is then worth nothing.
+    /// Fails if the record is inconsistent with the image. The image must then be discarded.
     pub fn apply(&mut self, record: &MetadataRecord, changes: &mut MetadataChanges) -> Result<(), ApplyError> {
         match record {
             MetadataRecord::RegisterBrokerRecord(r) => self.register_broker(r, changes),
@@ -349,7 +350,7 @@ mod tests {
     }
 
     #[test]
-    fn a_change_of_leader_raises_both_epochs_and_leaves_the_older_image_alone() {
+    fn leader_change_bumps_both_epochs_and_keeps_the_old_image() {
         let before = created(3);
         let mut after = before.clone();
         let record = PartitionChangeRecord { partition_id: 1, topic_id: TOPIC, leader: 2, ..Default::default() };
@@ -391,7 +392,7 @@ mod tests {
     }
 
     #[test]
-    fn records_that_contradict_the_image_are_refused() {
+    fn rejects_inconsistent_records() {
         let mut image = created(1);
         let gap = PartitionRecord { partition_id: 5, topic_id: TOPIC, ..Default::default() };
         let twice = TopicRecord { name: "orders".into(), topic_id: Uuid(2000) };

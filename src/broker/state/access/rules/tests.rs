@@ -9,7 +9,7 @@ fn principal(name: &str) -> Principal {
     Principal { kind: "User".into(), name: name.into() }
 }
 
-/// `allow User:alice read topic orders* 10.0.0.7`: a star behind a name stands for all that begin so.
+/// Parses `allow User:alice read topic orders* 10.0.0.7`. A trailing `*` makes the pattern prefixed.
 fn entry(text: &str) -> AccessControlEntryRecord {
     let words: Vec<&str> = text.split(' ').collect();
     let [permission, principal, operation, kind, name, host] = words[..] else { panic!("{text}") };
@@ -29,7 +29,7 @@ fn entry(text: &str) -> AccessControlEntryRecord {
     }
 }
 
-/// What the entries say of alice at 10.0.0.7.
+/// Returns the verdict for alice at 10.0.0.7.
 fn judged(entries: &[&str], operation: Operation, kind: ResourceType, name: &str) -> &'static str {
     let entries: Vec<_> = entries.iter().map(|text| entry(text)).collect();
     let rules = AccessRules::new(&entries);
@@ -43,7 +43,7 @@ fn judged(entries: &[&str], operation: Operation, kind: ResourceType, name: &str
 }
 
 #[test]
-fn what_denies_goes_before_what_allows_however_near_the_name() {
+fn deny_wins_over_allow_for_any_pattern() {
     let read = |entries: &[&str]| judged(entries, Operation::Read, ResourceType::Topic, "orders");
     assert_eq!(read(&[]), "no entry");
     assert_eq!(read(&["allow User:bob read topic orders *"]), "not allowed");
@@ -60,7 +60,7 @@ fn what_denies_goes_before_what_allows_however_near_the_name() {
 }
 
 #[test]
-fn who_may_write_may_describe_and_who_may_not_may_as_well() {
+fn allow_implies_describe_but_deny_does_not() {
     let describe = |entries: &[&str]| judged(entries, Operation::Describe, ResourceType::Topic, "t");
     for right in ["read", "write", "delete", "alter", "describe", "all"] {
         assert_eq!(describe(&[&format!("allow User:alice {right} topic t *")]), "allowed", "{right}");
@@ -80,7 +80,7 @@ fn somewhere(entries: &[&str]) -> bool {
 }
 
 #[test]
-fn a_right_on_any_topic_counts_unless_something_takes_all_of_it_away() {
+fn authorizes_by_resource_type_unless_fully_denied() {
     assert!(!somewhere(&[]));
     assert!(somewhere(&["allow User:alice write topic t *"]));
     assert!(somewhere(&["allow User:alice write topic t* *"]));
@@ -93,7 +93,7 @@ fn a_right_on_any_topic_counts_unless_something_takes_all_of_it_away() {
     assert!(!somewhere(&["allow User:alice write topic t* *", "deny User:alice write topic t* *"]));
 }
 
-/// The same decision in the simplest way there is: a look at every entry.
+/// Reference implementation that scans every ACL.
 fn naive(
     entries: &[AccessControlEntryRecord],
     who: &Principal,
@@ -170,7 +170,7 @@ prop_compose! {
 
 proptest! {
     #[test]
-    fn sorted_entries_say_what_a_look_at_each_says(
+    fn index_agrees_with_linear_scan(
         entries in prop::collection::vec(any_entry(), 0..12),
         name in select(&NAMES[..]),
         operation in select(&OPERATIONS[1..]),
@@ -195,7 +195,7 @@ proptest! {
     }
 
     #[test]
-    fn what_is_allowed_on_a_name_is_allowed_somewhere(
+    fn allowed_by_name_implies_allowed_by_resource_type(
         entries in prop::collection::vec(any_entry(), 0..12),
         name in select(&NAMES[1..]),
     ) {
@@ -208,7 +208,7 @@ proptest! {
 }
 
 #[test]
-fn a_policy_decides_where_no_entry_does() {
+fn policy_applies_only_to_resources_without_acls() {
     let policy = AccessPolicy::parse(None, Some("true")).unwrap();
     assert!(Verdict::NoEntry.allows(policy.is_open) && !Verdict::NotAllowed.allows(policy.is_open));
 }

@@ -1,4 +1,4 @@
-//! By script and by property.
+//! Scenario and property tests for AlterPartition.
 
 use proptest::prelude::*;
 
@@ -12,7 +12,7 @@ fn epoch_of(cluster: &Cluster, id: i32) -> i64 {
     cluster.image.broker(BrokerId(id)).map_or(-1, |broker| broker.epoch)
 }
 
-/// What `sender` would ask of partition 0 of `orders` from what it has seen.
+/// Builds a request from `sender` for partition 0 of `orders`, with the current epochs.
 fn wish(cluster: &Cluster, sender: i32, isr: &[i32]) -> AlterPartitionRequest {
     let topic = cluster.image.topic("orders").unwrap();
     let partition = topic.partition(0).unwrap();
@@ -47,7 +47,7 @@ fn change(cluster: &mut Cluster, edit: impl FnOnce(&mut PartitionChangeRecord)) 
     cluster.apply(&[MetadataRecord::PartitionChangeRecord(record)]);
 }
 
-/// Three brokers, `orders` with one partition on 1, 2 and 3, all in sync, led by 1.
+/// Creates three brokers and topic `orders` with one partition: replicas and ISR 1,2,3, leader 1.
 fn orders() -> Cluster {
     let mut cluster = Cluster::of(3);
     cluster.create("orders", 1, 3);
@@ -61,7 +61,7 @@ fn orders() -> Cluster {
 }
 
 #[test]
-fn the_leader_shrinks_and_grows_its_set_without_a_new_leader_epoch() {
+fn isr_shrink_and_expand_keep_the_leader_epoch() {
     let mut cluster = orders();
     let before = cluster.image.partition("orders", 0).unwrap().clone();
     let request = wish(&cluster, 1, &[1, 3]);
@@ -76,7 +76,7 @@ fn the_leader_shrinks_and_grows_its_set_without_a_new_leader_epoch() {
 }
 
 #[test]
-fn version_2_names_no_epochs_and_is_served_as_well() {
+fn accepts_version_2_without_broker_epochs() {
     let mut cluster = orders();
     let mut request = wish(&cluster, 1, &[]);
     request.topics[0].partitions[0].new_isr = vec![1, 2];
@@ -84,7 +84,7 @@ fn version_2_names_no_epochs_and_is_served_as_well() {
 }
 
 #[test]
-fn what_is_so_already_is_answered_without_a_record() {
+fn unchanged_isr_writes_no_record() {
     let cluster = orders();
     let decision = alter_partition(&cluster.ctx(), &wish(&cluster, 1, &[1, 2, 3])).unwrap();
     assert!(decision.records.is_empty());
@@ -92,7 +92,7 @@ fn what_is_so_already_is_answered_without_a_record() {
 }
 
 #[test]
-fn a_broker_that_is_another_or_unknown_is_refused_as_a_whole() {
+fn rejects_request_from_stale_or_unknown_broker() {
     let cluster = orders();
     let stale = AlterPartitionRequest { broker_epoch: 0, ..wish(&cluster, 1, &[1]) };
     assert_eq!(alter_partition(&cluster.ctx(), &stale).unwrap_err().code, ErrorCode::StaleBrokerEpoch);
@@ -101,7 +101,7 @@ fn a_broker_that_is_another_or_unknown_is_refused_as_a_whole() {
 }
 
 #[test]
-fn each_fault_has_its_own_code_in_kafkas_order() {
+fn returns_errors_in_kafkas_validation_order() {
     let mut cluster = orders();
     change(&mut cluster, |record| record.leader = 1); // leader epoch 2 and partition epoch 2
     type Edit = fn(&mut AlterPartitionRequestPartitionData);
@@ -110,26 +110,26 @@ fn each_fault_has_its_own_code_in_kafkas_order() {
         ("newer partition epoch", 1, &[1], |p| p.partition_epoch += 1, ErrorCode::NotController),
         ("older leader epoch", 1, &[1], |p| p.leader_epoch -= 1, ErrorCode::FencedLeaderEpoch),
         (
-            "older leader epoch goes before not leading",
+            "older leader epoch is checked before leadership",
             2,
             &[2],
             |p| (p.leader_epoch, p.partition_epoch) = (p.leader_epoch - 1, 0),
             ErrorCode::FencedLeaderEpoch,
         ),
-        ("not leading goes before the partition epoch", 2, &[2], |p| p.partition_epoch -= 1, ErrorCode::InvalidRequest),
-        ("older partition epoch", 1, &[1], |p| p.partition_epoch -= 1, ErrorCode::InvalidUpdateVersion),
-        ("somebody twice", 1, &[1, 2, 2], |_| (), ErrorCode::InvalidRequest),
-        ("somebody who is no replica", 1, &[1, 4], |_| (), ErrorCode::InvalidRequest),
-        ("without the leader", 1, &[2, 3], |_| (), ErrorCode::InvalidRequest),
-        ("recovering out of nothing", 1, &[1], |p| p.leader_recovery_state = 1, ErrorCode::InvalidRequest),
-        ("no such state", 1, &[1], |p| p.leader_recovery_state = 7, ErrorCode::InvalidRequest),
         (
-            "another incarnation",
-            1,
-            &[1, 2],
-            |p| p.new_isr_with_epochs[1].broker_epoch = 0,
-            ErrorCode::IneligibleReplica,
+            "leadership is checked before the partition epoch",
+            2,
+            &[2],
+            |p| p.partition_epoch -= 1,
+            ErrorCode::InvalidRequest,
         ),
+        ("older partition epoch", 1, &[1], |p| p.partition_epoch -= 1, ErrorCode::InvalidUpdateVersion),
+        ("duplicate ISR member", 1, &[1, 2, 2], |_| (), ErrorCode::InvalidRequest),
+        ("ISR member is not a replica", 1, &[1, 4], |_| (), ErrorCode::InvalidRequest),
+        ("without the leader", 1, &[2, 3], |_| (), ErrorCode::InvalidRequest),
+        ("leader starts recovery by itself", 1, &[1], |p| p.leader_recovery_state = 1, ErrorCode::InvalidRequest),
+        ("unknown recovery state", 1, &[1], |p| p.leader_recovery_state = 7, ErrorCode::InvalidRequest),
+        ("stale broker epoch", 1, &[1, 2], |p| p.new_isr_with_epochs[1].broker_epoch = 0, ErrorCode::IneligibleReplica),
     ];
     for (what, sender, isr, edit, code) in cases {
         let mut request = wish(&cluster, sender, isr);
@@ -146,7 +146,7 @@ fn each_fault_has_its_own_code_in_kafkas_order() {
 }
 
 #[test]
-fn who_is_fenced_or_about_to_leave_does_not_come_into_the_set() {
+fn fenced_or_shutting_down_broker_cannot_join_isr() {
     for (fenced, in_controlled_shutdown) in [(1, 0), (0, 1)] {
         let mut cluster = orders();
         let record = BrokerRegistrationChangeRecord {
@@ -165,14 +165,14 @@ fn who_is_fenced_or_about_to_leave_does_not_come_into_the_set() {
 }
 
 #[test]
-fn a_leader_that_has_recovered_says_so() {
+fn leader_reports_recovery_complete() {
     let mut cluster = orders();
     change(&mut cluster, |record| (record.isr, record.leader_recovery_state) = (Some(vec![1]), 1));
     let request = wish(&cluster, 1, &[1, 2]);
     assert_eq!(
         ask(&mut cluster, &request).error_code,
         ErrorCode::InvalidRequest.code(),
-        "it is alone while it recovers"
+        "a recovering leader must be the only ISR member"
     );
     let mut request = wish(&cluster, 1, &[1]);
     request.topics[0].partitions[0].leader_recovery_state = 0;
@@ -182,7 +182,7 @@ fn a_leader_that_has_recovered_says_so() {
 }
 
 #[test]
-fn a_set_below_the_minimum_makes_those_who_leave_it_eligible() {
+fn replicas_removed_below_min_isr_join_the_elr() {
     let mut cluster = orders();
     cluster.set_topic_config("orders", "min.insync.replicas", "2");
     let request = wish(&cluster, 1, &[1]);
@@ -190,11 +190,11 @@ fn a_set_below_the_minimum_makes_those_who_leave_it_eligible() {
     assert_eq!(cluster.image.partition("orders", 0).unwrap().elr(), [BrokerId(2), BrokerId(3)]);
     let request = wish(&cluster, 1, &[1, 3]);
     ask(&mut cluster, &request);
-    assert!(cluster.image.partition("orders", 0).unwrap().elr().is_empty(), "two are the minimum");
+    assert!(cluster.image.partition("orders", 0).unwrap().elr().is_empty(), "the ISR is back at min.insync.replicas");
 }
 
 #[test]
-fn the_last_replica_that_was_missing_completes_a_reassignment() {
+fn last_adding_replica_completes_the_reassignment() {
     // From 1, 2 to 1, 3.
     let mut cluster = orders();
     change(&mut cluster, |record| {
@@ -208,7 +208,7 @@ fn the_last_replica_that_was_missing_completes_a_reassignment() {
     let request = wish(&cluster, 1, &[1, 2, 3]);
     let answer = ask(&mut cluster, &request);
     assert_eq!((answer.error_code, answer.isr.as_slice()), (0, &[1, 3][..]));
-    assert_eq!(answer.leader_epoch, before.leader_epoch.get() + 1, "the one that went must not pass for a replica");
+    assert_eq!(answer.leader_epoch, before.leader_epoch.get() + 1, "the removed replica must be fenced");
     let after = cluster.image.partition("orders", 0).unwrap();
     assert_eq!(after.replicas.as_slice(), [BrokerId(1), BrokerId(3)]);
     assert_eq!(after.directories.as_slice(), [Uuid(801), Uuid(803)]);
@@ -216,7 +216,7 @@ fn the_last_replica_that_was_missing_completes_a_reassignment() {
 }
 
 #[test]
-fn a_leader_that_its_own_change_dismisses_is_told_of_the_new_one() {
+fn removed_leader_gets_new_leader_elected() {
     // From 1 to 2, 3.
     let mut cluster = orders();
     change(&mut cluster, |record| {
@@ -234,17 +234,17 @@ fn a_leader_that_its_own_change_dismisses_is_told_of_the_new_one() {
 }
 
 proptest! {
-    /// Whatever leaders ask in whatever state: what is refused changes nothing, and what is granted leaves a partition
-    /// whose leader is in sync, whose in-sync set are replicas, and that knows nobody as in sync and eligible at once.
+    /// For any request in any state, a rejected change has no effect. After an accepted change the leader is in the
+    /// ISR, the ISR is a subset of the replicas, and the ISR and ELR are disjoint.
     #[test]
-    fn partitions_stay_sound(
+    fn preserves_partition_invariants(
         replicas in prop::sample::subsequence(vec![1, 2, 3, 4, 5], 2..=5).prop_shuffle(),
         isr_size in 1usize..=5,
         leaver in prop::option::of(0usize..5),
         min_isr in 1usize..4,
         adding in prop::option::of(0usize..5),
         removing in prop::option::of(0usize..5),
-        wishes in prop::collection::vec((0usize..5, prop::sample::subsequence(vec![0usize, 1, 2, 3, 4], 0..=5)), 1..6),
+        proposals in prop::collection::vec((0usize..5, prop::sample::subsequence(vec![0usize, 1, 2, 3, 4], 0..=5)), 1..6),
     ) {
         let mut cluster = Cluster::of(5);
         cluster.create("orders", 1, 1);
@@ -263,7 +263,7 @@ proptest! {
             let decision = super::super::fence_broker(&cluster.ctx(), BrokerId(*id));
             cluster.apply(&decision.records);
         }
-        for (sender, members) in wishes {
+        for (sender, members) in proposals {
             let before = cluster.image.partition("orders", 0).unwrap().clone();
             let Some(sender) = before.replicas.get(sender).copied() else { continue };
             let members: Vec<i32> = members.iter().filter_map(|at| before.replicas.get(*at)).map(|id| id.get()).collect();

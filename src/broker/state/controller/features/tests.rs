@@ -1,4 +1,4 @@
-//! Levels up and down, and the words in which they are refused.
+//! Tests for feature updates and their error messages.
 
 use super::super::testing::*;
 use super::*;
@@ -11,7 +11,7 @@ const UP: i8 = 1;
 const DOWN: i8 = 2;
 const UNSAFELY: i8 = 3;
 
-/// A cluster whose brokers support what this build does, with one controller.
+/// Creates a cluster with one controller and a broker that supports this build's features.
 fn cluster() -> Cluster {
     let mut cluster = Cluster::of(0);
     let features = SUPPORTED_FEATURES.iter().map(|f| BrokerFeature {
@@ -63,7 +63,7 @@ fn refused(cluster: &mut Cluster, update: (&str, i16, i8)) -> String {
     text.strip_prefix(intro).unwrap().to_owned()
 }
 
-/// Asks for level 1 of `kraft.version`, of a quorum whose voters files name.
+/// Requests `kraft.version` 1 on a quorum with statically configured voters.
 fn name_the_voters(unnamed: Option<&str>) -> (i16, String, usize) {
     let cluster = cluster();
     let update = FeatureUpdateKey {
@@ -79,7 +79,7 @@ fn name_the_voters(unnamed: Option<&str>) -> (i16, String, usize) {
 }
 
 #[test]
-fn kraft_version_rises_once_every_voter_is_known_and_leaves_no_record_of_the_metadata() {
+fn kraft_version_upgrade_needs_all_voters_and_writes_no_metadata_record() {
     assert_eq!(name_the_voters(None), (0, String::new(), 0));
     let (code, text, _) = name_the_voters(Some("Voter 2 is not known."));
     assert_eq!(ErrorCode::from_code(code), ErrorCode::InvalidUpdateVersion);
@@ -87,7 +87,7 @@ fn kraft_version_rises_once_every_voter_is_known_and_leaves_no_record_of_the_met
 }
 
 #[test]
-fn levels_go_down_only_when_that_is_said_and_up_again() {
+fn downgrade_requires_a_downgrade_type() {
     let mut cluster = cluster();
     assert_eq!(
         refused(&mut cluster, (TRANSACTION, 1, UP)),
@@ -109,7 +109,7 @@ fn levels_go_down_only_when_that_is_said_and_up_again() {
 const TRANSACTION: &str = "transaction.version";
 
 #[test]
-fn one_bad_level_stops_all_of_them_and_a_trial_changes_nothing() {
+fn invalid_update_and_validate_only_change_nothing() {
     let mut cluster = cluster();
     let both = [(TRANSACTION, 1, DOWN), ("group.version", 9, UP)];
     assert_eq!(ask(&mut cluster, &both).0, ErrorCode::InvalidUpdateVersion);
@@ -119,7 +119,7 @@ fn one_bad_level_stops_all_of_them_and_a_trial_changes_nothing() {
 }
 
 #[test]
-fn version_0_says_by_a_flag_that_a_level_may_go_down() {
+fn version_0_uses_the_allow_downgrade_flag() {
     let mut cluster = cluster();
     let update = FeatureUpdateKey {
         feature: TRANSACTION.into(),
@@ -161,7 +161,7 @@ fn every_node_must_support_the_level() {
 }
 
 #[test]
-fn other_controllers_are_asked_too_and_must_have_registered() {
+fn other_controllers_must_be_registered_and_support_the_level() {
     let mut cluster = cluster();
     let (code, text) = ask_with(&mut cluster, &[1, 2], &[(TRANSACTION, 1, DOWN)], false);
     assert_eq!(code, ErrorCode::InvalidUpdateVersion);
@@ -185,7 +185,7 @@ fn other_controllers_are_asked_too_and_must_have_registered() {
 }
 
 #[test]
-fn the_metadata_version_goes_back_only_where_nothing_can_be_lost() {
+fn metadata_version_downgrades_only_if_lossless() {
     let mut cluster = cluster();
     assert_eq!(
         refused(&mut cluster, (METADATA_VERSION_FEATURE, 32, DOWN)),
@@ -207,7 +207,7 @@ fn the_metadata_version_goes_back_only_where_nothing_can_be_lost() {
 }
 
 #[test]
-fn a_feature_waits_for_the_level_that_it_depends_on() {
+fn enforces_feature_dependencies() {
     let mut cluster = cluster();
     for (name, feature_level) in [(METADATA_VERSION_FEATURE, 22), (ELR_FEATURE, 0)] {
         cluster.apply(&[MetadataRecord::FeatureLevelRecord(FeatureLevelRecord { name: name.into(), feature_level })]);
@@ -218,11 +218,11 @@ fn a_feature_waits_for_the_level_that_it_depends_on() {
          not be set to 1 because it depends on metadata.version level 23"
     );
     let both = [(ELR_FEATURE, 1, UP), (METADATA_VERSION_FEATURE, 23, UP)];
-    assert_eq!(ask(&mut cluster, &both).0, ErrorCode::None, "both at once are fine");
+    assert_eq!(ask(&mut cluster, &both).0, ErrorCode::None, "both can be upgraded in one request");
 }
 
 #[test]
-fn eligible_leaders_come_with_one_minimum_for_the_whole_cluster() {
+fn enabling_elr_sets_cluster_level_min_isr() {
     let mut cluster = cluster();
     cluster.apply(&[
         MetadataRecord::FeatureLevelRecord(FeatureLevelRecord { name: ELR_FEATURE.into(), feature_level: 0 }),
@@ -240,9 +240,9 @@ fn eligible_leaders_come_with_one_minimum_for_the_whole_cluster() {
 }
 
 #[test]
-fn the_voters_own_level_is_not_changed_here() {
+fn kraft_version_is_not_stored_as_a_feature_record() {
     let mut cluster = cluster();
     assert_eq!(ask(&mut cluster, &[(KRAFT_FEATURE, 1, UP)]).0, ErrorCode::None);
-    assert_eq!(cluster.image.features().level(KRAFT_FEATURE), 0, "it stands elsewhere");
+    assert_eq!(cluster.image.features().level(KRAFT_FEATURE), 0, "the level is stored in control records");
     assert!(refused(&mut cluster, (KRAFT_FEATURE, 0, DOWN)).ends_with("Can't downgrade the version of this feature."));
 }

@@ -1,4 +1,4 @@
-//! Reassignments from the request to the end, with brokers that catch up, fail and change their minds.
+//! End-to-end reassignment tests, with catch-up, broker failures and changed plans.
 
 use proptest::prelude::*;
 
@@ -36,7 +36,7 @@ fn cancel_it(cluster: &mut Cluster) -> (i16, Option<String>) {
     ask(cluster, &request(None, true))
 }
 
-/// `orders` with one partition on these brokers, all in sync and led by the first.
+/// Creates `orders` with one partition on `replicas`, all in the ISR and led by the first.
 fn orders(brokers: i32, replicas: &[i32]) -> Cluster {
     let mut cluster = Cluster::of(brokers);
     cluster.create("orders", 1, 1);
@@ -61,7 +61,7 @@ fn raw(ids: &[BrokerId]) -> Vec<i32> {
     ids.iter().map(|id| id.get()).collect()
 }
 
-/// The leader says who is in sync.
+/// Sends an AlterPartition request from the leader with this ISR.
 fn in_sync(cluster: &mut Cluster, isr: &[i32]) -> i16 {
     let partition = state(cluster);
     let epoch = |id: i32| cluster.image.broker(BrokerId(id)).map_or(-1, |broker| broker.epoch);
@@ -96,18 +96,18 @@ fn listed(cluster: &Cluster) -> Vec<(String, Vec<i32>, Vec<i32>, Vec<i32>)> {
 }
 
 #[test]
-fn a_partition_moves_by_adding_waiting_and_removing() {
+fn adds_replicas_waits_for_isr_then_removes() {
     let mut cluster = orders(5, &[1, 2]);
     assert_eq!(reassign(&mut cluster, &[3, 4]), (0, None));
     let moving = state(&cluster);
     assert_eq!(raw(&moving.replicas), [3, 4, 1, 2]);
     assert_eq!((raw(moving.adding()), raw(moving.removing())), (vec![3, 4], vec![1, 2]));
     assert_eq!(moving.directories.as_slice(), [Uuid(803), Uuid(804), Uuid(801), Uuid(802)]);
-    assert_eq!((moving.leader, moving.leader_epoch.get()), (BrokerId(1), 1), "the leader stays as it is");
+    assert_eq!((moving.leader, moving.leader_epoch.get()), (BrokerId(1), 1), "the leader is unchanged");
     assert_eq!(listed(&cluster), [("orders".into(), vec![3, 4, 1, 2], vec![3, 4], vec![1, 2])]);
 
     assert_eq!(in_sync(&mut cluster, &[1, 2, 3]), 0);
-    assert!(state(&cluster).is_reassigning(), "one of two is not all");
+    assert!(state(&cluster).is_reassigning(), "only one of two new replicas is in the ISR");
     assert_eq!(in_sync(&mut cluster, &[1, 2, 3, 4]), ErrorCode::NewLeaderElected.code());
     let moved = state(&cluster);
     assert_eq!((raw(&moved.replicas), raw(&moved.isr), moved.leader), (vec![3, 4], vec![3, 4], BrokerId(3)));
@@ -116,7 +116,7 @@ fn a_partition_moves_by_adding_waiting_and_removing() {
 }
 
 #[test]
-fn an_order_alone_changes_at_once() {
+fn reordering_replicas_completes_immediately() {
     let mut cluster = orders(3, &[1, 2, 3]);
     reassign(&mut cluster, &[2, 3, 1]);
     let partition = state(&cluster);
@@ -125,7 +125,7 @@ fn an_order_alone_changes_at_once() {
 }
 
 #[test]
-fn fewer_replicas_are_there_at_once_and_the_lead_moves_when_it_must() {
+fn removing_replicas_completes_immediately_and_moves_leader() {
     let mut cluster = orders(3, &[1, 2, 3]);
     reassign(&mut cluster, &[2, 3]);
     let partition = state(&cluster);
@@ -137,17 +137,17 @@ fn fewer_replicas_are_there_at_once_and_the_lead_moves_when_it_must() {
 }
 
 #[test]
-fn the_same_again_is_no_change() {
+fn repeated_request_writes_no_record() {
     let mut cluster = orders(3, &[1, 2]);
     let decision = alter_partition_reassignments(&cluster.ctx(), &request(Some(&[1, 2]), true));
     assert!(decision.records.is_empty());
     reassign(&mut cluster, &[1, 3]);
     let decision = alter_partition_reassignments(&cluster.ctx(), &request(Some(&[1, 3]), true));
-    assert!(decision.records.is_empty(), "also while it goes on");
+    assert!(decision.records.is_empty(), "also during a reassignment");
 }
 
 #[test]
-fn a_cancelled_reassignment_leaves_the_old_replicas() {
+fn cancellation_restores_the_old_replicas() {
     let mut cluster = orders(5, &[1, 2]);
     reassign(&mut cluster, &[3, 4]);
     in_sync(&mut cluster, &[1, 2, 3]);
@@ -158,12 +158,12 @@ fn a_cancelled_reassignment_leaves_the_old_replicas() {
         (vec![1, 2], vec![1, 2], BrokerId(1))
     );
     assert!(!partition.is_reassigning());
-    assert_eq!(partition.leader_epoch.get(), 2, "the brokers that were to be added must not pass for replicas");
+    assert_eq!(partition.leader_epoch.get(), 2, "the adding replicas must be fenced");
     assert_eq!(cancel_it(&mut cluster), (ErrorCode::NoReassignmentInProgress.code(), None));
 }
 
 #[test]
-fn a_cancellation_that_would_lose_records_is_refused_unless_the_topic_allows_it() {
+fn unclean_cancellation_requires_topic_config() {
     let mut cluster = orders(4, &[1, 2]);
     reassign(&mut cluster, &[3, 4]);
     in_sync(&mut cluster, &[1, 2, 3]);
@@ -183,13 +183,13 @@ fn a_cancellation_that_would_lose_records_is_refused_unless_the_topic_allows_it(
 }
 
 #[test]
-fn a_broker_that_fails_may_be_the_last_that_a_reassignment_waited_for() {
+fn completes_after_a_removing_replica_is_fenced() {
     let mut cluster = orders(3, &[1, 2]);
     reassign(&mut cluster, &[1, 3]);
     in_sync(&mut cluster, &[1, 2]);
     let decision = fence_broker(&cluster.ctx(), BrokerId(2));
     cluster.apply(&decision.records);
-    assert!(state(&cluster).is_reassigning(), "3 is still missing");
+    assert!(state(&cluster).is_reassigning(), "broker 3 is not in the ISR yet");
     assert_eq!(in_sync(&mut cluster, &[1, 3]), 0);
     assert_eq!(raw(&state(&cluster).replicas), [1, 3]);
 }
@@ -241,7 +241,7 @@ fn a_new_plan_can_undo_either_half_of_the_previous_one() {
 }
 
 #[test]
-fn a_new_plan_replaces_the_one_under_way() {
+fn new_plan_replaces_the_ongoing_one() {
     let mut cluster = orders(4, &[1, 2]);
     reassign(&mut cluster, &[1, 3]);
     reassign(&mut cluster, &[1, 4]);
@@ -253,7 +253,7 @@ fn a_new_plan_replaces_the_one_under_way() {
 }
 
 #[test]
-fn the_replication_factor_stays_where_the_request_says_so() {
+fn rejects_replication_factor_change_if_disallowed() {
     let mut cluster = orders(4, &[1, 2]);
     let refused = ask(&mut cluster, &request(Some(&[1, 2, 3]), false));
     assert_eq!(
@@ -262,11 +262,11 @@ fn the_replication_factor_stays_where_the_request_says_so() {
     );
     assert_eq!(ask(&mut cluster, &request(Some(&[3, 4]), false)), (0, None));
     assert_eq!(ask(&mut cluster, &request(Some(&[3]), false)).0, ErrorCode::InvalidReplicationFactor.code());
-    assert_eq!(ask(&mut cluster, &request(Some(&[4, 1]), false)), (0, None), "two as the plan under way has it");
+    assert_eq!(ask(&mut cluster, &request(Some(&[4, 1]), false)), (0, None), "the ongoing plan also has two replicas");
 }
 
 #[test]
-fn bad_wishes_are_refused_in_kafkas_words() {
+fn rejects_invalid_requests_with_kafkas_messages() {
     let mut cluster = orders(2, &[1, 2]);
     let text = |(code, text): (i16, Option<String>)| (ErrorCode::from_code(code), text.unwrap_or_default());
     assert_eq!(
@@ -292,7 +292,7 @@ fn bad_wishes_are_refused_in_kafkas_words() {
 }
 
 #[test]
-fn only_what_is_asked_for_and_goes_on_is_listed() {
+fn lists_only_requested_ongoing_reassignments() {
     let mut cluster = orders(3, &[1, 2]);
     cluster.create("idle", 1, 1);
     reassign(&mut cluster, &[1, 3]);
@@ -323,10 +323,11 @@ fn step() -> impl Strategy<Value = Step> {
 }
 
 proptest! {
-    /// However plans, cancellations and reports follow each other: what is added and removed are replicas, directories go
-    /// with their replicas, the leader is in sync, and an end is reached once everyone is.
+    /// After any sequence of reassignments, cancellations and ISR changes: adding and removing replicas are replicas,
+    /// directories stay with their replicas, the leader is in the ISR, and the reassignment completes once all replicas
+    /// are in the ISR.
     #[test]
-    fn every_history_leaves_a_sound_partition_and_can_be_ended(steps in prop::collection::vec(step(), 1..12)) {
+    fn preserves_invariants_and_completes(steps in prop::collection::vec(step(), 1..12)) {
         let mut cluster = orders(5, &[1, 2]);
         for step in steps {
             let before = state(&cluster);

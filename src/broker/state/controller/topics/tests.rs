@@ -28,7 +28,7 @@ fn refusal(result: &CreatableTopicResult) -> (i16, &str) {
 }
 
 #[test]
-fn a_topic_gets_its_partitions_led_by_live_brokers() {
+fn creates_partitions_led_by_active_brokers() {
     let mut cluster = Cluster::of(3);
     let results = create(&mut cluster, vec![topic("orders", 6, 2)]);
     assert_eq!((results[0].error_code, results[0].num_partitions, results[0].replication_factor), (0, 6, 2));
@@ -42,14 +42,14 @@ fn a_topic_gets_its_partitions_led_by_live_brokers() {
 }
 
 #[test]
-fn defaults_hold_where_the_request_says_minus_one() {
+fn minus_one_selects_the_defaults() {
     let mut cluster = Cluster::of(1);
     let results = create(&mut cluster, vec![topic("orders", -1, -1)]);
     assert_eq!((results[0].num_partitions, results[0].replication_factor), (1, 1));
 }
 
 #[test]
-fn every_refusal_has_kafkas_code_and_words() {
+fn errors_use_kafkas_codes_and_messages() {
     let mut cluster = Cluster::of(1);
     create(&mut cluster, vec![topic("a.b", 1, 1)]);
     let cases = [
@@ -77,7 +77,7 @@ fn every_refusal_has_kafkas_code_and_words() {
 }
 
 #[test]
-fn a_request_for_too_much_creates_none_of_its_topics() {
+fn oversized_request_creates_no_topics() {
     let mut cluster = Cluster::of(1);
     let mut said = |topics: Vec<CreatableTopic>| -> Vec<(i16, String)> {
         let results = create(&mut cluster, topics);
@@ -92,7 +92,7 @@ fn a_request_for_too_much_creates_none_of_its_topics() {
 }
 
 #[test]
-fn names_that_metrics_cannot_tell_apart_collide_within_a_request_too() {
+fn detects_name_collisions_within_a_request() {
     let mut cluster = Cluster::of(1);
     let results = create(&mut cluster, vec![topic("a.b", 1, 1), topic("a_b", 1, 1), topic("a_c", 1, 1)]);
     let outcomes: Vec<(i16, &str)> = results.iter().map(refusal).collect();
@@ -100,7 +100,7 @@ fn names_that_metrics_cannot_tell_apart_collide_within_a_request_too() {
 }
 
 #[test]
-fn a_manual_assignment_is_taken_as_given_or_refused() {
+fn validates_manual_assignments() {
     let mut cluster = Cluster::of(3);
     let assigned = |partitions: &[(i32, &[i32])]| CreatableTopic {
         assignments: partitions
@@ -137,7 +137,7 @@ fn a_manual_assignment_is_taken_as_given_or_refused() {
 }
 
 #[test]
-fn configuration_is_checked_and_stored_with_the_topic() {
+fn validates_and_stores_topic_configs() {
     let mut cluster = Cluster::of(1);
     let with = |name: &str, value: Option<&str>| CreatableTopic {
         configs: vec![CreatableTopicConfig { name: name.into(), value: value.map(str::to_owned) }],
@@ -153,7 +153,7 @@ fn configuration_is_checked_and_stored_with_the_topic() {
 }
 
 #[test]
-fn a_dry_run_answers_and_writes_nothing() {
+fn validate_only_writes_no_records() {
     let cluster = Cluster::of(1);
     let request = CreateTopicsRequest { topics: vec![topic("dry", 2, 1)], validate_only: true, ..Default::default() };
     let decision = create_topics(&cluster.ctx(), &request, &mut || Uuid(6_000), 1);

@@ -1,4 +1,4 @@
-//! Committed offsets: who may commit, when they count, and when they go.
+//! Tests of offset commit validation, visibility, deletion and expiry.
 
 use super::*;
 
@@ -8,12 +8,12 @@ fn commits_are_checked_against_the_group() {
     assert_eq!(w.commit("a", 3, "t", 1), ErrorCode::GroupIdNotFound);
     let (a, _) = w.join_dynamic("a");
     w.pass(3_000);
-    assert_eq!(w.commit(&a, 1, "t", 1), ErrorCode::RebalanceInProgress, "it has no assignment yet");
+    assert_eq!(w.commit(&a, 1, "t", 1), ErrorCode::RebalanceInProgress, "the member has no assignment yet");
     w.sync(&a, 1, &[]);
     assert_eq!(w.commit(&a, 1, "t", 1), ErrorCode::None);
     assert_eq!(w.commit(&a, 0, "t", 1), ErrorCode::IllegalGeneration);
     assert_eq!(w.commit("b", 1, "t", 1), ErrorCode::UnknownMemberId);
-    assert_eq!(w.commit("", -1, "t", 1), ErrorCode::UnknownMemberId, "members are there to commit");
+    assert_eq!(w.commit("", -1, "t", 1), ErrorCode::UnknownMemberId, "only members may commit to a non-empty group");
 }
 
 #[test]
@@ -27,7 +27,7 @@ fn a_consumer_without_group_management_makes_a_simple_group() {
 }
 
 #[test]
-fn a_commit_is_seen_when_the_log_has_it_and_not_before() {
+fn offset_is_visible_only_after_commit() {
     let mut w = world();
     w.immediate = false;
     let to = w.send(Command::Commit(committer("", -1, "t", 42)));
@@ -55,7 +55,7 @@ fn a_commit_that_cannot_be_written_changes_nothing() {
 }
 
 #[test]
-fn metadata_beyond_the_limit_fails_its_partition_alone() {
+fn oversized_metadata_fails_only_its_partition() {
     let mut w = World::new(GroupConfig { offset_metadata_max: 4, ..GroupConfig::default() });
     let mut commit = committer("", -1, "t", 1);
     let mut big = commit.offsets[0].clone();
@@ -85,7 +85,7 @@ fn delete_offset(w: &mut World, topic: &str) -> Result<Vec<ErrorCode>, ErrorCode
 }
 
 #[test]
-fn offsets_of_topics_that_members_read_cannot_be_deleted() {
+fn offsets_of_subscribed_topics_cannot_be_deleted() {
     let mut w = world();
     assert_eq!(delete_offset(&mut w, "t"), Err(ErrorCode::GroupIdNotFound));
     let a = w.stable("a");
@@ -97,7 +97,7 @@ fn offsets_of_topics_that_members_read_cannot_be_deleted() {
 }
 
 #[test]
-fn a_commit_on_its_way_does_not_outlive_the_deletion_of_its_offset() {
+fn offset_delete_covers_commits_in_flight() {
     let mut w = world();
     w.commit("", -1, "other", 1);
     w.immediate = false;
@@ -110,7 +110,7 @@ fn a_commit_on_its_way_does_not_outlive_the_deletion_of_its_offset() {
 }
 
 #[test]
-fn only_an_empty_group_can_be_deleted_and_its_offsets_go_with_it() {
+fn deletes_only_empty_groups_with_their_offsets() {
     let mut w = world();
     assert_eq!(w.delete_group(), ErrorCode::GroupIdNotFound);
     let a = w.stable("a");
@@ -124,7 +124,7 @@ fn only_an_empty_group_can_be_deleted_and_its_offsets_go_with_it() {
 }
 
 #[test]
-fn whoever_joins_while_the_group_is_being_deleted_keeps_it() {
+fn join_during_deletion_keeps_the_group() {
     let mut w = world();
     w.commit("", -1, "t", 1);
     w.immediate = false;
@@ -150,7 +150,7 @@ fn offsets_of_an_empty_group_expire_together_a_week_after_it_emptied() {
 }
 
 #[test]
-fn offsets_of_a_live_group_expire_for_topics_nobody_reads_any_more() {
+fn offsets_of_unsubscribed_topics_expire() {
     let mut w = World::new(GroupConfig { offsets_retention_ms: 1_200_000, ..GroupConfig::default() });
     let a = w.stable("a");
     w.commit(&a, 1, "t", 1);
@@ -163,7 +163,7 @@ fn offsets_of_a_live_group_expire_for_topics_nobody_reads_any_more() {
 }
 
 #[test]
-fn a_simple_consumers_offset_expires_by_its_own_commit_or_by_the_retention_it_asked_for() {
+fn simple_consumer_offsets_expire_by_commit_time_or_retention() {
     let mut w = world();
     w.commit("", -1, "default", 1);
     w.send(Command::Commit(Commit { retention_ms: Some(60_000), ..committer("", -1, "short", 1) }));
@@ -172,7 +172,7 @@ fn a_simple_consumers_offset_expires_by_its_own_commit_or_by_the_retention_it_as
 }
 
 #[test]
-fn expiry_waits_for_commits_on_their_way() {
+fn expiry_waits_for_commits_in_flight() {
     let mut w = World::new(GroupConfig { offsets_retention_ms: 1_000, ..GroupConfig::default() });
     w.commit("", -1, "t", 1);
     w.immediate = false;
@@ -184,14 +184,14 @@ fn expiry_waits_for_commits_on_their_way() {
 }
 
 #[test]
-fn a_deleted_topic_takes_its_offsets_along() {
+fn topic_deletion_deletes_its_offsets() {
     let mut w = world();
     w.commit("", -1, "t", 1);
     w.commit("", -1, "u", 2);
     let forget = |id| Command::ForgetTopics(Arc::new(HashMap::from([(TopicName::new("t").unwrap(), id)])));
     w.send(forget(Uuid(7)));
     assert_eq!((w.committed("t"), w.committed("u")), (None, Some(2)));
-    // Another topic may have the name by now, and commits of its own. What has no id was committed before there were two.
+    // A new topic may have the same name and its own offsets. An offset without a topic ID predates the new topic.
     for (topic_id, left) in [(Uuid(7), None), (Uuid(8), Some(3)), (Uuid::ZERO, None)] {
         let mut commit = committer("", -1, "t", 3);
         commit.offsets[0].topic_id = topic_id;
@@ -202,7 +202,7 @@ fn a_deleted_topic_takes_its_offsets_along() {
 }
 
 #[test]
-fn what_is_due_together_does_not_fail_together() {
+fn simultaneous_timers_fail_independently() {
     let mut w = World::new(GroupConfig { offsets_retention_check_interval_ms: 3_000, ..GroupConfig::default() });
     let idle = Commit { group: "idle".into(), retention_ms: Some(1), ..committer("", -1, "t", 1) };
     w.send(Command::Commit(idle));
@@ -215,7 +215,7 @@ fn what_is_due_together_does_not_fail_together() {
 }
 
 #[test]
-fn a_group_that_is_not_stable_shows_its_members_without_their_metadata() {
+fn describe_omits_metadata_unless_stable() {
     let mut w = world();
     let (_, _) = w.join_dynamic("a");
     let shown = w.shard.describe(GROUP).unwrap();
@@ -229,7 +229,7 @@ fn a_group_that_is_not_stable_shows_its_members_without_their_metadata() {
     assert_eq!(&*shown.members[0].client_host, "/127.0.0.1");
 }
 
-/// Commits offset `offset` of topic `t` in a transaction of `producer`, as the log of `w` has it then.
+/// Commits `offset` for topic `t` in a transaction of `producer`, and applies the records.
 fn commit_in_transaction(w: &mut World, producer: i64, offset: i64) {
     let mut out = w.shard.handle(Token(u64::MAX), Command::CommitInTransaction(committer("", -1, "t", offset)), w.now);
     assert_eq!(out.replies.pop().unwrap().answer, Answer::Commit(vec![ErrorCode::None]));
@@ -243,7 +243,7 @@ fn end_transaction(w: &mut World, producer: i64, is_committed: bool) {
 }
 
 #[test]
-fn an_offset_of_a_transaction_counts_once_that_is_committed() {
+fn transactional_offset_takes_effect_on_commit() {
     let mut w = world();
     w.commit("", -1, "t", 1);
     for (is_committed, after) in [(false, 1), (true, 5)] {
@@ -257,7 +257,7 @@ fn an_offset_of_a_transaction_counts_once_that_is_committed() {
 }
 
 #[test]
-fn of_two_commits_the_one_that_was_written_later_counts_however_they_end() {
+fn later_write_wins_regardless_of_marker_order() {
     let mut w = world();
     commit_in_transaction(&mut w, 1, 10);
     commit_in_transaction(&mut w, 2, 20);
@@ -271,7 +271,7 @@ fn of_two_commits_the_one_that_was_written_later_counts_however_they_end() {
 }
 
 #[test]
-fn a_group_that_is_deleted_takes_along_what_open_transactions_hold() {
+fn group_deletion_removes_pending_offsets() {
     let mut w = world();
     commit_in_transaction(&mut w, 7, 5);
     assert_eq!(w.delete_group(), ErrorCode::None);

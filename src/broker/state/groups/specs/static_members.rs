@@ -1,8 +1,8 @@
-//! Members with an instance id (KIP-345).
+//! Tests of static membership (KIP-345).
 
 use super::*;
 
-/// A stable group of static members `i` (leader, `i-1`) and `j` (`j-1`).
+/// Creates a stable group with static members `i` (leader, `i-1`) and `j` (`j-1`).
 pub(super) fn statics() -> World {
     let mut w = world();
     w.join(static_joiner("i", "1"));
@@ -15,7 +15,7 @@ pub(super) fn statics() -> World {
 }
 
 #[test]
-fn a_static_member_that_restarts_takes_its_place_again_without_a_rebalance() {
+fn static_member_restarts_without_rebalance() {
     let mut w = statics();
     let join = w.join(static_joiner("j", "2"));
     let answer = w.joined(join);
@@ -29,7 +29,7 @@ fn a_static_member_that_restarts_takes_its_place_again_without_a_rebalance() {
 }
 
 #[test]
-fn a_static_leader_that_restarts_is_told_to_skip_the_assignment() {
+fn restarted_static_leader_skips_the_assignment() {
     let mut w = statics();
     let join = w.join(static_joiner("i", "2"));
     let answer = w.joined(join);
@@ -37,7 +37,7 @@ fn a_static_leader_that_restarts_is_told_to_skip_the_assignment() {
 }
 
 #[test]
-fn a_static_leader_that_cannot_skip_does_not_learn_that_it_leads() {
+fn static_leader_without_skip_support_gets_the_old_leader_id() {
     let mut w = statics();
     let join = w.join(Join { supports_skip_assignment: false, ..static_joiner("i", "2") });
     let answer = w.joined(join);
@@ -45,7 +45,7 @@ fn a_static_leader_that_cannot_skip_does_not_learn_that_it_leads() {
 }
 
 #[test]
-fn a_static_member_whose_new_id_did_not_reach_the_log_has_its_old_one_again() {
+fn failed_write_restores_the_old_member_id() {
     let mut w = statics();
     let before = w.shard.describe(GROUP);
     w.immediate = false;
@@ -56,9 +56,9 @@ fn a_static_member_whose_new_id_did_not_reach_the_log_has_its_old_one_again() {
     assert!(w.waits(second));
     w.fail_next(ErrorCode::NotEnoughReplicas);
     assert_eq!(w.joined(second).error, ErrorCode::CoordinatorNotAvailable);
-    assert_eq!(w.shard.describe(GROUP), before, "not even the second of two replacements is remembered");
+    assert_eq!(w.shard.describe(GROUP), before, "both replacements are rolled back");
     w.fail_over();
-    assert_eq!(w.shard.describe(GROUP), before, "as the log has it");
+    assert_eq!(w.shard.describe(GROUP), before, "matches the log");
 
     let third = w.join(static_joiner("i", "4"));
     let fourth = w.join(static_joiner("i", "5"));
@@ -68,7 +68,7 @@ fn a_static_member_whose_new_id_did_not_reach_the_log_has_its_old_one_again() {
     assert_eq!(w.joined(fourth).error, ErrorCode::CoordinatorNotAvailable);
     let live = w.shard.describe(GROUP);
     w.fail_over();
-    assert_eq!(w.shard.describe(GROUP), live, "the third's id is the one that is written");
+    assert_eq!(w.shard.describe(GROUP), live, "the third member ID is the committed one");
 }
 
 #[test]
@@ -84,7 +84,7 @@ fn the_old_id_of_a_static_member_is_fenced() {
 }
 
 #[test]
-fn a_static_member_that_returns_during_a_rebalance_fences_the_request_of_the_old_one() {
+fn replacement_during_rebalance_fences_the_parked_join() {
     let mut w = world();
     let old = w.join(static_joiner("i", "1"));
     let new = w.join(static_joiner("i", "2"));
@@ -110,7 +110,7 @@ fn a_static_member_that_restarts_in_its_first_join_phase_may_wait_longer_than_it
 }
 
 #[test]
-fn a_static_member_that_is_away_keeps_its_place_through_a_rebalance_until_its_session_ends() {
+fn absent_static_member_stays_until_its_session_expires() {
     let mut w = world();
     let patient = |instance: &str| Join { session_timeout_ms: 100_000, ..static_joiner(instance, "1") };
     w.join(patient("i"));
