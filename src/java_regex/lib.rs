@@ -1,9 +1,8 @@
-//! Regular expressions as `java.util.regex` reads them, which is how whoever runs Kafka writes them: with look-around,
-//! possessive quantifiers, references to groups and quoted parts. A plain one is as fast as one of the `regex` crate, which
-//! is what does the work then.
+//! Regular expressions in `java.util.regex` syntax, which Kafka operators are used to: look-around, possessive
+//! quantifiers, backreferences and quoting. A pattern without these features runs on the `regex` crate, at its speed.
 //!
-//! A [`JavaRegex`] can take exponential time, so it is only for patterns that the user of a command typed. A pattern from the
-//! network must be run as a [`Re2Regex`].
+//! A [`JavaRegex`] can take exponential time, so it is only for patterns that the user of a command typed. A pattern
+//! from the network must be run as a [`Re2Regex`].
 
 mod re2;
 mod syntax;
@@ -29,7 +28,7 @@ fn check_size(pattern: &str) -> Result<(), SyntaxError> {
 #[derive(Clone, Debug)]
 pub struct JavaRegex(fancy_regex::Regex);
 
-/// What is wrong with a pattern, as `PatternSyntaxException` says it in its first line.
+/// A syntax error, worded like the first line of Java's `PatternSyntaxException`.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{what}{}", at.map(|at| format!(" near index {at}")).unwrap_or_default())]
 pub struct SyntaxError {
@@ -38,12 +37,12 @@ pub struct SyntaxError {
 }
 
 impl JavaRegex {
-    /// A pattern that is looked for in a text.
+    /// Compiles a pattern that may match anywhere in the text.
     pub fn new(pattern: &str) -> Result<JavaRegex, SyntaxError> {
         JavaRegex::compile(&syntax::translate(pattern)?)
     }
 
-    /// A pattern that has to match the whole of a text (`Matcher.matches`).
+    /// Compiles a pattern that has to match the whole text (`Matcher.matches`).
     pub fn whole(pattern: &str) -> Result<JavaRegex, SyntaxError> {
         JavaRegex::compile(&format!(r"\A(?:{})\z", syntax::translate(pattern)?))
     }
@@ -59,18 +58,18 @@ impl JavaRegex {
 
     fn compile(translated: &str) -> Result<JavaRegex, SyntaxError> {
         let mut builder = RegexBuilder::new(translated);
-        // Keys are not always text. Java has no limit on tries: who wrote the pattern waits, or gives up.
+        // Keys are not always UTF-8. Java has no backtracking limit either: the user can wait or cancel the command.
         let built = builder.bytes_mode(BytesMode::UnicodeBytes).backtrack_limit(usize::MAX).build();
         built.map(JavaRegex).map_err(|error| SyntaxError { what: error.to_string(), at: None })
     }
 
-    /// Whether the pattern is met.
+    /// Returns whether the text matches.
     pub fn is_match(&self, text: impl AsRef<[u8]>) -> bool {
-        // It fails where Java's overflows its stack.
+        // Matching fails only where Java would overflow its stack.
         self.0.is_match(text.as_ref()).unwrap_or(false)
     }
 
-    /// Where the pattern is met first, at `from` or behind it.
+    /// Returns the first match at or after `from`.
     pub fn find_at(&self, text: &[u8], from: usize) -> Option<Range<usize>> {
         self.0.find_from_pos(text, from).ok().flatten().map(|found| found.range())
     }
@@ -89,7 +88,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_pattern_may_have_what_java_has_and_rust_has_not() {
+    fn supports_java_syntax_that_the_regex_crate_lacks() {
         for (pattern, met, not_met) in [
             ("(?!__).*", "orders", "__consumer_offsets"),
             ("(?!.*-dlq$).+", "orders", "orders-dlq"),
@@ -113,7 +112,7 @@ mod tests {
     }
 
     #[test]
-    fn only_a_whole_match_has_to_reach_both_ends() {
+    fn only_whole_patterns_are_anchored() {
         assert!(JavaRegex::new("b").unwrap().is_match("abc"));
         assert!(!JavaRegex::whole("b|a").unwrap().is_match("abc"));
         assert_eq!(JavaRegex::new("b").unwrap().find_at(b"bab", 1), Some(2..3));
@@ -128,7 +127,7 @@ mod tests {
     }
 
     #[test]
-    fn a_key_need_not_be_text() {
+    fn matches_keys_that_are_not_utf8() {
         assert!(JavaRegex::new("^(?!x)").unwrap().is_match(b"\xff\x00a"));
         assert!(JavaRegex::new("a$").unwrap().is_match(b"\xff\x00a"));
     }

@@ -312,7 +312,7 @@ mod tests {
     }
 
     #[test]
-    fn what_re2_rejects_is_rejected() {
+    fn rejects_patterns_that_re2_rejects() {
         for pattern in [
             "([a-z0-9]+-?)+(?<!-0)",
             "(?=a)a",

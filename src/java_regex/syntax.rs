@@ -1,12 +1,13 @@
-//! Reads a pattern by the rules of `java.util.regex.Pattern`, and writes it as `fancy_regex` wants it. Most of it is alike in
-//! both; what Java refuses is refused here, in its words and with its index.
+//! Translates a pattern from `java.util.regex.Pattern` syntax to `fancy_regex` syntax.
+//!
+//! The two are mostly the same. A pattern that Java rejects is rejected here, with the same message and index.
 
 use super::SyntaxError;
 
-/// What has a meaning in a pattern or in a class, and stands for itself behind a backslash.
+/// Metacharacters of a pattern or class, which must be escaped to match literally.
 const SPECIAL: &str = r"\.+*?()|[]{}^$#&-~";
 
-/// The pattern in the other notation.
+/// Returns the pattern in `fancy_regex` syntax.
 pub(super) fn translate(pattern: &str) -> Result<String, SyntaxError> {
     let text: Vec<char> = pattern.chars().collect();
     let mut reader =
@@ -17,18 +18,18 @@ pub(super) fn translate(pattern: &str) -> Result<String, SyntaxError> {
 
 struct Reader<'a> {
     text: &'a [char],
-    /// The next character.
+    /// Index of the next character.
     at: usize,
     out: String,
-    /// How many groups were opened that can be referred to, and the names of those that have one.
+    /// Number of capturing groups opened so far. `names` lists the named ones.
     groups: usize,
     names: Vec<String>,
 }
 
-/// What a backslash and the letters behind it stand for.
+/// The meaning of an escape sequence.
 enum Escaped {
     One(char),
-    /// Of several kinds, or of none: a place.
+    /// A character class, an assertion or a backreference, already translated.
     Other(String),
 }
 
@@ -56,12 +57,12 @@ impl Reader<'_> {
         met
     }
 
-    /// An error at the next character, or at the end.
+    /// Returns an error at the next character, or at the end of the pattern.
     fn error<T>(&self, what: impl Into<String>) -> Result<T, SyntaxError> {
         error(what, Some(self.at))
     }
 
-    /// An error at the character that was read last.
+    /// Returns an error at the last character read.
     fn error_behind<T>(&self, what: impl Into<String>) -> Result<T, SyntaxError> {
         error(what, self.at.checked_sub(1))
     }
@@ -74,9 +75,9 @@ impl Reader<'_> {
     }
 
     fn pattern(&mut self) -> Result<(), SyntaxError> {
-        // What closes each of the groups that are open.
+        // The closing text of each open group.
         let mut open = Vec::new();
-        // Whether there is something that a quantifier could repeat.
+        // Whether the previous item can take a quantifier.
         let mut repeatable = false;
         while let Some(c) = self.next() {
             repeatable = match c {
@@ -102,7 +103,7 @@ impl Reader<'_> {
                 }
                 '{' => {
                     let (times, manner) = (self.repetition()?, self.manner());
-                    // Without anything before it, it repeats nothing.
+                    // A repetition with no preceding item is ignored.
                     if repeatable {
                         self.out.push_str(&times);
                         self.out.extend(manner);
@@ -141,14 +142,14 @@ impl Reader<'_> {
         if open.is_empty() { Ok(()) } else { self.error("Unclosed group") }
     }
 
-    /// The second mark of a quantifier: reluctant or possessive.
+    /// Consumes the suffix that makes a quantifier reluctant (`?`) or possessive (`+`).
     fn manner(&mut self) -> Option<char> {
         let mark = self.peek().filter(|mark| matches!(mark, '?' | '+'));
         self.at += usize::from(mark.is_some());
         mark
     }
 
-    /// `{2}`, `{2,}` or `{2,3}`, behind its brace.
+    /// Reads `{2}`, `{2,}` or `{2,3}`, after the opening brace.
     fn repetition(&mut self) -> Result<String, SyntaxError> {
         let least = self.eat_while(|c| c.is_ascii_digit());
         if least.is_empty() {
@@ -171,7 +172,7 @@ impl Reader<'_> {
         Ok(text + "}")
     }
 
-    /// What follows an opening parenthesis. It gives what closes the group; none where it only sets flags.
+    /// Translates what follows `(`. Returns the text that closes the group, or `None` if it only sets flags.
     fn group(&mut self) -> Result<Option<&'static str>, SyntaxError> {
         if !self.eat('?') {
             self.groups += 1;
@@ -181,7 +182,7 @@ impl Reader<'_> {
         match self.next() {
             Some(kind @ (':' | '>')) => self.out.extend(['(', '?', kind]),
             Some(kind @ ('=' | '!')) => {
-                // Java lets what looks around be repeated.
+                // Java allows a quantifier on a look-around, so wrap it in a group.
                 self.out.extend(["(?>(?", kind.encode_utf8(&mut [0; 4])]);
                 return Ok(Some("))"));
             }
@@ -218,10 +219,12 @@ impl Reader<'_> {
         if self.eat('>') { Ok(name) } else { self.error("named capturing group is missing trailing '>'") }
     }
 
-    /// `i`, `s-x`, to the end of the group, or before a colon for a group of their own.
+    /// Translates inline flags such as `i` or `s-x`. They apply to the rest of the group, or to a new group if a colon
+    /// follows.
     fn flags(&mut self) -> Result<Option<&'static str>, SyntaxError> {
         let flags = self.eat_while(|c| "idmsuxU-".contains(c));
-        // Java's other flags are about Unicode and line ends, where these patterns are at their widest anyway.
+        // Java's other flags concern Unicode and line terminators, where the translated pattern is already the most
+        // permissive.
         let mut kept: String = flags.chars().filter(|c| "imsx-".contains(*c)).collect();
         kept.truncate(kept.trim_end_matches('-').len());
         match self.next() {
@@ -233,7 +236,7 @@ impl Reader<'_> {
         Ok((self.text[self.at - 1] == ':').then_some(")"))
     }
 
-    /// What stands between `\Q` and `\E`.
+    /// Translates the text between `\Q` and `\E`.
     fn quoted(&mut self) {
         while let Some(c) = self.next() {
             if c == '\\' && self.eat('E') {
@@ -243,9 +246,9 @@ impl Reader<'_> {
         }
     }
 
-    /// A class, behind its bracket; others may be inside of it.
+    /// Translates a character class, after its `[`. Classes can be nested.
     fn class(&mut self) -> Result<(), SyntaxError> {
-        // Whether each of those that are open has nothing in it yet.
+        // For each open class, whether it is still empty.
         let mut empty = vec![true];
         self.open_class();
         while let Some(is_empty) = empty.last_mut() {
@@ -279,7 +282,7 @@ impl Reader<'_> {
         }
     }
 
-    /// A character of a class, and the last one where it begins a range.
+    /// Translates one character of a class, or a range that starts with it.
     fn range(&mut self, first: char) -> Result<(), SyntaxError> {
         self.literal(first);
         let ends = |c: Option<&char>| matches!(c, None | Some('[' | ']'));
@@ -301,12 +304,12 @@ impl Reader<'_> {
         }
     }
 
-    /// What follows a backslash.
+    /// Reads what follows a backslash.
     fn escaped(&mut self, in_class: bool) -> Result<Escaped, SyntaxError> {
         let Some(c) = self.next() else { return self.error("Unexpected internal error") };
         let class = |text: &str| Ok(Escaped::Other(text.to_owned()));
         match c {
-            // Of ASCII alone, as Java has them.
+            // ASCII only, as in Java.
             'd' => class("[0-9]"),
             'D' => class("[^0-9]"),
             'w' => class("[0-9A-Z_a-z]"),
@@ -337,7 +340,7 @@ impl Reader<'_> {
         }
     }
 
-    /// A reference to a group by its number, which has as many digits as there are groups for.
+    /// Translates a numbered backreference. Consumes digits for as long as they name an existing group.
     fn reference(&mut self, first: char) -> String {
         let mut number = first as usize - '0' as usize;
         while let Some(digit) = self.peek().and_then(|c| c.to_digit(10)) {
@@ -348,7 +351,7 @@ impl Reader<'_> {
             number = longer;
             self.at += 1;
         }
-        // Java takes one to a group that is not there, which matches nothing.
+        // Java accepts a reference to a group that does not exist. It never matches.
         if number > self.groups { "(?>(?!))".to_owned() } else { format!("(?:\\{number})") }
     }
 
@@ -363,7 +366,7 @@ impl Reader<'_> {
         Ok(format!("\\k<{name}>"))
     }
 
-    /// A character by its number: `\0101`, `\x41`, `\x{41}`, `\u0041`.
+    /// Reads a numeric escape: `\0101`, `\x41`, `\x{41}` or `\u0041`.
     fn number(&mut self, kind: char) -> Result<char, SyntaxError> {
         let (radix, name) = match kind {
             '0' => (8, "octal"),
@@ -391,7 +394,7 @@ impl Reader<'_> {
         char::from_u32(number).map_or_else(|| self.error_behind(wrong), Ok)
     }
 
-    /// `\pL`, `\p{Alnum}`, `\p{IsLatin}`.
+    /// Translates a character property: `\pL`, `\p{Alnum}` or `\p{IsLatin}`.
     fn property(&mut self, negated: bool) -> Result<String, SyntaxError> {
         let name = if self.eat('{') {
             let name = self.eat_while(|c| c != '}');
@@ -428,7 +431,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_no_pattern_is_refused_in_javas_words() {
+    fn invalid_patterns_fail_with_javas_messages() {
         for (pattern, expected) in [
             ("(a", "Unclosed group near index 2"),
             (")", "Unmatched closing ')'"),

@@ -1,4 +1,4 @@
-//! Appending: offsets, stamps, one write, and the books.
+//! The append path: offset assignment, timestamps, the write itself, and producer state updates.
 
 use std::io::IoSlice;
 
@@ -14,71 +14,72 @@ use super::txn_index::{AbortedTxn, append_txn};
 use logbus_model::{LeaderEpoch, Offset, TimestampMs};
 use logbus_wire::batch::{BatchHeader, EndTxnMarker, HEADER_LEN, RecordsIter, TimestampType};
 
-/// A batch to append. Header and bytes belong together, and the caller has checked the CRC.
+/// A batch to append. The header must match the bytes, and the caller must have checked the CRC.
 #[derive(Clone, Copy, Debug)]
 pub struct BatchToAppend<'a> {
     /// The parsed header.
     pub header: BatchHeader,
-    /// The whole batch; its first 61 bytes are written from the stamped header.
+    /// The whole batch. Its first 61 bytes are replaced by the updated header on write.
     pub bytes: &'a [u8],
 }
 
-/// The rules of one append.
+/// Options for one append.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct AppendOptions {
-    /// Who appends, and by which producer rules.
+    /// The origin of the append and the producer validation rules.
     pub producers: ProducerRules,
-    /// Stamp every batch with this time and the type LogAppendTime (`message.timestamp.type`).
+    /// If set, every batch gets this timestamp and the type LogAppendTime (`message.timestamp.type`).
     pub log_append_time: Option<TimestampMs>,
 }
 
-/// What an append did.
+/// The result of an append.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct AppendInfo {
     /// Offset of the first record.
     pub first_offset: Offset,
     /// Offset of the last record.
     pub last_offset: Offset,
-    /// Largest timestamp of the batches, as they stand in the log.
+    /// Largest timestamp of the batches, as stored in the log.
     pub max_timestamp: TimestampMs,
-    /// The broker's time, if that was stamped.
+    /// The log append time, if it was applied.
     pub log_append_time: Option<TimestampMs>,
     /// Bytes appended.
     pub bytes: u64,
-    /// A new segment was begun for it.
+    /// Whether the append rolled a new segment.
     pub rolled: bool,
-    /// The batch stood in the log already; nothing was written, and the offsets are the original ones.
+    /// Whether the batch was already in the log. If so, nothing was written and the offsets are the original ones.
     pub duplicate: bool,
-    /// `flush.messages` asks for a [`Log::flush`] now.
+    /// Whether `flush.messages` requires a [`Log::flush`] now.
     pub flush_due: bool,
 }
 
-/// Bytes that [`Log::append_each`] writes at once, at most: beyond it, more at once saves nothing.
+/// Maximum size of one write by [`Log::append_each`]. Larger writes are no faster.
 pub(super) const MOST_AT_ONCE: u64 = 1 << 20;
 
-/// The header of a stamped batch, as it goes to the disk.
+/// An encoded batch header, with its offset, leader epoch and timestamp assigned.
 type StampedHeader = [u8; HEADER_LEN];
 
-/// What the producers' books say of a batch.
+/// The result of validating a batch against the producer state.
 enum Judged {
-    /// It may be appended; the marker in it, if it is one.
+    /// The batch may be appended. Holds its transaction marker, if any.
     Append(Option<EndTxnMarker>),
-    /// It stands in the log already.
+    /// The batch is already in the log.
     Stands(BatchMeta),
 }
 
-/// A batch that was judged by itself.
+/// A batch that was validated independently of the others.
 enum Admitted {
-    /// Its header as it will stand in the log, and the marker in it.
+    /// The header to write, and the batch's transaction marker, if any.
     Append(BatchHeader, Option<EndTxnMarker>),
-    /// Nothing is to be written for it.
+    /// The batch is already in the log, so nothing is written.
     Stands(AppendInfo),
 }
 
 impl Log {
-    /// Appends batches as the leader: assigns offsets, stamps leader epoch and time, judges idempotence and writes.
+    /// Appends batches as the leader: validates producer sequences, assigns offsets, leader epoch and timestamp, and
+    /// writes.
     ///
-    /// The batches' bodies are neither read nor copied. Batches of producers with an id come one in a call.
+    /// Batch bodies are neither read nor copied. A batch with a producer ID must be the only one in the call.
     ///
     /// # Errors
     /// [`AppendError`]. After [`AppendError::Log`] the log is fenced.
@@ -95,7 +96,7 @@ impl Log {
             && options.producers.origin == AppendOrigin::Client
             && batches.iter().any(|b| b.header.has_producer_id())
         {
-            return Err(AppendError::Invalid("batches of an idempotent producer are appended one by one"));
+            return Err(AppendError::Invalid("batches of an idempotent producer must be appended one at a time"));
         }
         let mut markers = SmallVec::<[Option<EndTxnMarker>; 4]>::new();
         for batch in batches {
@@ -118,14 +119,14 @@ impl Log {
         Ok(info)
     }
 
-    /// Appends the batches of several producers as the leader with one write, each by its own rules: one that is
-    /// refused, or that stands in the log already, leaves the others as they are.
+    /// Appends the batches of several producers as the leader, in one write. Each batch is validated by its own
+    /// options, so a rejected or duplicate batch does not affect the others.
     ///
-    /// One write takes only the first batches, those that may go together ([`goes_along`]): one at least. There are as
-    /// many outcomes as batches were looked at; the caller comes again with the rest.
+    /// Only the leading batches that can share a write (see `can_coalesce`) are processed, and always at least one.
+    /// Returns one result for each of them. The caller must call again with the rest.
     ///
     /// # Errors
-    /// A fault of the write, which none of these batches has survived. The log is fenced then.
+    /// If the write fails. None of the batches is appended then, and the log is fenced.
     pub fn append_each(
         &mut self,
         batches: &[(BatchToAppend<'_>, AppendOptions)],
@@ -167,7 +168,7 @@ impl Log {
         }
         if !together.is_empty() {
             let written = self.write(&together, &headers, &markers, now)?;
-            // The new segment, if there is one, was begun for the first of them.
+            // If a segment was rolled, it was for the first batch written.
             if let Some(Ok(first)) = outcomes.iter_mut().find(|o| o.as_ref().is_ok_and(|info| !info.duplicate)) {
                 first.rolled = written.rolled;
             }
@@ -175,7 +176,7 @@ impl Log {
         Ok(outcomes)
     }
 
-    /// Judges a batch by itself, and stamps it if it is to be appended at `base`.
+    /// Validates one batch and, unless it is a duplicate, prepares its header for offset `base`.
     fn admit(
         &self,
         batch: &BatchToAppend<'_>,
@@ -195,7 +196,7 @@ impl Log {
         }
     }
 
-    /// Judges a batch by what the log, which is to have it at `base`, knows of its producer.
+    /// Validates a batch that would start at `base` against the state of its producer.
     fn judge(&self, batch: &BatchToAppend<'_>, rules: ProducerRules, base: Offset) -> Result<Judged, AppendError> {
         let marker = marker_of(batch)?;
         if let Some(marker) = marker {
@@ -209,8 +210,8 @@ impl Log {
         Ok(Judged::Append(marker))
     }
 
-    /// Appends batches as a follower, or from another log: offsets and epochs stand in them, and are kept.
-    /// Gaps are allowed, as compaction leaves them.
+    /// Appends batches as a follower, or from another log, keeping their offsets and leader epochs. Offset gaps are
+    /// allowed, because compaction creates them.
     ///
     /// # Errors
     /// [`AppendError`]. After [`AppendError::Log`] the log is fenced.
@@ -266,7 +267,7 @@ impl Log {
         })
     }
 
-    /// Whether `flush.messages` asks for a sync of a log that ends at `end`.
+    /// Returns whether `flush.messages` requires a flush when the log end offset is `end`.
     fn is_flush_due(&self, end: Offset) -> bool {
         self.config.flush_messages.is_some_and(|n| (end - self.recovery_point) as u64 >= n)
     }
@@ -330,13 +331,14 @@ impl Log {
         Ok(full)
     }
 
-    /// Books a batch that stands in the active segment with the producers and, if it ended one by abort, with the
-    /// transaction index.
+    /// Applies a batch in the active segment to the producer state and, if it aborts a transaction, to the transaction
+    /// index.
     fn note_producer(&mut self, header: &BatchHeader, marker: Option<EndTxnMarker>) -> Result<(), LogError> {
         self.replay(self.segments.len() - 1, header, marker, true)
     }
 
-    /// [`Log::note_producer`] for a batch in any segment; `index_abort` tells whether the index lacks it.
+    /// Like [`Log::update_producer_state`], for a batch in any segment. Set `index_abort` if the transaction index does
+    /// not have the entry yet.
     pub(super) fn replay(
         &mut self,
         segment: usize,
@@ -365,7 +367,7 @@ impl Log {
         Ok(())
     }
 
-    /// Begins a new segment at `base`, at or after the log's end.
+    /// Rolls a new segment at `base`, which is at or after the log end offset.
     pub(super) fn roll(&mut self, base: Offset, now: TimestampMs) -> Result<(), LogError> {
         let old = self.active_mut();
         let is_empty = old.size == 0;
@@ -376,7 +378,8 @@ impl Log {
         self.take_snapshot(base)?;
         let mut next = Segment::new(std::sync::Arc::clone(&self.dir), base, 0, now);
         if is_empty {
-            // Nothing stands in the old one: the new one takes its place, under its own name, which must be there first.
+            // The old segment is empty, so the new one replaces it. The new file must exist before the old one is
+            // removed.
             next.create(None)?;
             let old = std::mem::replace(self.active_mut(), next).retire()?;
             self.retired.extend(old.into_iter().map(|path| (now + self.config.file_delete_delay_ms, path)));
@@ -386,8 +389,8 @@ impl Log {
         Ok(())
     }
 
-    /// Sees to it that a file is named after the log's end before the last one that holds a record goes: nothing else would
-    /// tell a start where the log ended (`UnifiedLog.deleteSegments`).
+    /// Ensures that a segment file is named after the log end offset before the last non-empty segment is deleted.
+    /// Otherwise the log end offset would be lost on restart (`UnifiedLog.deleteSegments`).
     pub(super) fn keep_end(&mut self, now: TimestampMs) -> Result<(), LogError> {
         if self.active().size == 0 {
             return self.active_mut().create(None);
@@ -399,15 +402,16 @@ impl Log {
     }
 }
 
-/// Whether a batch may go into the same write as the accepted ones, `bytes` of them: it fits in with them, so that the
-/// segment is left where it would be if each were written alone, and none of them is of its producer, by whose batch it
-/// would have to be judged.
+/// Returns whether a batch can share a write with the accepted batches, which take `bytes` in total.
+///
+/// It must fit, so that segments roll at the same offsets as with separate writes. No accepted batch may have the same
+/// producer, because validation would depend on that batch.
 fn goes_along(accepted: &[BatchHeader], bytes: u64, header: &BatchHeader, size: u64, room: u64) -> bool {
     let same_producer = |other: &BatchHeader| header.has_producer_id() && other.producer_id == header.producer_id;
     accepted.is_empty() || (bytes + size <= room && !accepted.iter().any(same_producer))
 }
 
-/// What is told of a batch that stands in the log already.
+/// Builds the result for a duplicate batch.
 fn repeated(original: &BatchMeta, options: &AppendOptions) -> AppendInfo {
     AppendInfo {
         first_offset: original.first_offset(),
@@ -421,7 +425,7 @@ fn repeated(original: &BatchMeta, options: &AppendOptions) -> AppendInfo {
     }
 }
 
-/// A batch's header as it will stand in the log at `base`.
+/// Returns the header of a batch as it will be stored at `base`.
 fn stamped(
     batch: &BatchToAppend<'_>,
     base: Offset,
@@ -430,7 +434,7 @@ fn stamped(
 ) -> Result<BatchHeader, AppendError> {
     let mut header = batch.header;
     if header.last_offset_delta < 0 || base.0.checked_add(i64::from(header.last_offset_delta) + 1).is_none() {
-        return Err(AppendError::Invalid("a batch's last offset delta is not possible"));
+        return Err(AppendError::Invalid("the batch has an invalid last offset delta"));
     }
     header.base_offset = base;
     header.leader_epoch = leader_epoch;
@@ -440,15 +444,15 @@ fn stamped(
     Ok(header)
 }
 
-/// The transaction marker in a control batch; `None` for data and for control records of another kind.
+/// Returns the transaction marker of a control batch, or `None` for data and for other control records.
 pub(super) fn marker_of(batch: &BatchToAppend<'_>) -> Result<Option<EndTxnMarker>, AppendError> {
     if batch.bytes.len() != batch.header.size_in_bytes() {
-        return Err(AppendError::Invalid("a batch's bytes are not as many as its header says"));
+        return Err(AppendError::Invalid("the batch size does not match the size in its header"));
     }
     read_marker(&batch.header, batch.bytes).map_err(AppendError::Batch)
 }
 
-/// [`marker_of`], of any bytes.
+/// Like [`end_txn_marker`], without the size check.
 pub(super) fn read_marker(
     header: &BatchHeader,
     bytes: &[u8],
@@ -466,7 +470,7 @@ pub(super) fn read_marker(
     }
 }
 
-/// LogAppendTime in a header, with the CRC that follows from it.
+/// Sets LogAppendTime in a header and recomputes the CRC.
 fn stamp_time(header: &mut BatchHeader, bytes: &[u8], time: TimestampMs) {
     header.set_timestamp(TimestampType::LogAppendTime, time);
     let head = header.encode();

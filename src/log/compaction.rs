@@ -1,8 +1,10 @@
-//! Compaction: of each key the last record stays (`cleanup.policy=compact`).
+//! Log compaction, which keeps the latest record of each key (`cleanup.policy=compact`).
 //!
-//! Three steps, of which only the first and the last need the log's lock. [`Log::compaction`] notes which segments there are;
-//! [`Compaction::run`] learns where the keys of the new part stand last, and writes the segments anew beside the old ones;
-//! [`Log::replace`] puts each group of them in its place, unless the log has changed there meanwhile.
+//! It has three steps, and only the first and the last need the log's lock:
+//!
+//! 1. [`Log::compaction`] lists the segments.
+//! 2. [`Compaction::run`] builds the offset map of the dirty range and writes cleaned segments next to the old ones.
+//! 3. [`Log::replace`] swaps each cleaned segment in, unless its source segments have changed in the meantime.
 
 mod keys;
 mod range;

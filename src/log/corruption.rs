@@ -1,7 +1,7 @@
-//! A batch that is not sound: the tail that a crash tore, or damage to what was whole.
+//! Distinguishes a torn write at the end of a log from corruption of data that was written completely.
 //!
-//! A crash leaves nothing sound behind what it tore, but for pages that reached the disk out of order; then what did not
-//! is zeros. A bit that went bad is neither.
+//! A crash leaves no valid batch after a torn write, unless pages reached the disk out of order. In that case the
+//! missing pages read as zeros. A flipped bit fits neither pattern.
 
 use std::fs::File;
 use std::os::unix::fs::FileExt as _;
@@ -12,33 +12,32 @@ use super::scan::{LOOKUP_CHUNK, LogEntry, Scanner, Step};
 use logbus_model::Offset;
 use logbus_wire::batch::MAGIC_OFFSET;
 
-/// What a disk writes whole or not at all.
+/// The unit that a disk writes atomically.
 const SECTOR: usize = 512;
-/// How far behind a bad batch a sound one is looked for: further than the largest batch by default reaches.
+/// How far past an invalid batch to search for a valid one. This exceeds the default maximum batch size.
 const FAR: u64 = 4 << 20;
 
-/// What stands behind a batch that is not sound.
+/// The data that follows an invalid batch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Behind {
-    /// Nothing that was ever acknowledged, as far as can be told. `whole` if the bad one ends with the file, and has no
-    /// part that was not written.
+    /// No data that was ever acknowledged, as far as can be determined.
     Nothing {
-        /// See above.
+        /// Whether the invalid batch ends at the end of the file and has no unwritten sector.
         whole: bool,
     },
-    /// A sound batch at this position: the one before was sound once.
+    /// A valid batch at this position, so the invalid batch was valid once.
     Sound(u64),
 }
 
-/// Looks at what stands behind the bad batch at `from`, up to `end`; `next` is the offset that is wanted there.
+/// Classifies the data between the invalid batch at `from` and `end`. `next` is the offset expected at `from`.
 ///
 /// # Errors
-/// [`LogError`] when the file cannot be read.
+/// [`LogError`] if the file cannot be read.
 pub(crate) fn behind(file: &File, path: &Path, from: u64, end: u64, next: Offset) -> Result<Behind, LogError> {
     let mut bytes = vec![0; FAR.min(end - from) as usize];
     file.read_exact_at(&mut bytes, from).at("read", path)?;
     for at in 1..bytes.len() {
-        // What a crash left out, every byte behind it may be new without having been acknowledged.
+        // After a sector that a crash left unwritten, even a valid batch may be unacknowledged.
         if is_unwritten(&bytes[..at], from) {
             return Ok(Behind::Nothing { whole: false });
         }
@@ -58,12 +57,12 @@ pub(crate) fn behind(file: &File, path: &Path, from: u64, end: u64, next: Offset
     Ok(Behind::Nothing { whole: matches!(itself, Step::Entry(entry) if entry.end() == end) })
 }
 
-/// Whether an entry may stand behind a batch that begins at `next`.
+/// Returns whether an entry can plausibly follow a batch that starts at offset `next`.
 fn follows(entry: &LogEntry, next: Offset) -> bool {
     entry.header.is_some() && entry.base_offset > next && entry.base_offset - next < 1 << 24
 }
 
-/// Whether the sector that ends with these bytes is all zeros; `from` is the first one's position.
+/// Returns whether `bytes`, which start at position `from`, end with a whole sector of zeros.
 fn is_unwritten(bytes: &[u8], from: u64) -> bool {
     let end = from + bytes.len() as u64;
     end.is_multiple_of(SECTOR as u64)

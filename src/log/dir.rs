@@ -1,4 +1,4 @@
-//! The logs that stand in a log directory (`log.dirs`).
+//! Lists the partition directories in a log directory (`log.dirs`).
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -10,16 +10,16 @@ use logbus_model::{TopicPartition, Uuid};
 /// A partition's directory.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct FoundLog {
-    /// The partition that the name tells.
+    /// The partition, parsed from the directory name.
     pub partition: TopicPartition,
-    /// Whether it is in use, a copy on the move, or left over.
+    /// Whether it is a current, future, deleted or stray log.
     pub kind: DirKind,
     /// The directory.
     pub path: PathBuf,
 }
 
 impl FoundLog {
-    /// The topic id in its `partition.metadata`, if there is one.
+    /// Returns the topic ID from `partition.metadata`, if that file exists.
     ///
     /// # Errors
     /// [`LogError`] if the file cannot be read or is malformed.
@@ -28,10 +28,10 @@ impl FoundLog {
     }
 }
 
-/// The partition directories under a log directory, by partition, without taking its lock.
+/// Lists the partition directories in a log directory, sorted by partition. Does not take the directory lock.
 ///
 /// # Errors
-/// [`LogError`] if it cannot be listed.
+/// [`LogError`] if the directory cannot be listed.
 pub fn scan_log_dir(path: &Path) -> Result<Vec<FoundLog>, LogError> {
     let mut found = Vec::new();
     for entry in fs::read_dir(path).at("list", path)? {
@@ -55,7 +55,7 @@ mod tests {
     use logbus_model::TopicName;
 
     #[test]
-    fn partitions_of_every_kind_are_found_and_strangers_left_alone() {
+    fn finds_partition_directories_and_ignores_other_entries() {
         let root = tempfile::tempdir().unwrap();
         let gone = delete_dir_name(&TopicPartition::new(TopicName::new("t").unwrap(), 2));
         for name in ["t-1", "t-0", "lost+found", gone.as_str()] {

@@ -1,4 +1,5 @@
-//! Where each leader's term began in a log (KIP-101, KIP-279): kept in memory and in `leader-epoch-checkpoint`.
+//! The leader epoch cache: the start offset of each leader epoch (KIP-101, KIP-279), stored in
+//! `leader-epoch-checkpoint`.
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -7,24 +8,24 @@ use super::error::{LogError, unless_full};
 use super::files::{LEADER_EPOCH_FILE, read_leader_epochs, write_leader_epochs};
 use logbus_model::{LeaderEpoch, Offset};
 
-/// The terms of one log, ascending in epoch and start offset (`LeaderEpochFileCache`).
+/// The leader epochs of one log, ascending in both epoch and start offset (`LeaderEpochFileCache`).
 #[derive(Debug)]
 pub(crate) struct LeaderEpochs {
     dir: Arc<Path>,
     entries: Vec<(LeaderEpoch, Offset)>,
-    /// The file lacks an entry.
+    /// Whether the file is out of date.
     unwritten: bool,
-    /// How often the file was replaced, and how often when it was last synced.
+    /// Number of times the file was replaced. `synced` is the value at the last sync.
     written: u32,
     synced: u32,
 }
 
-/// A state of the file that is to be made durable.
+/// A version of the file that needs to be synced.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct FileVersion(u32);
 
 impl LeaderEpochs {
-    /// Reads the file; `synced` when whoever wrote it stopped in order.
+    /// Reads the file. Set `synced` after a clean shutdown.
     pub(crate) fn load(dir: Arc<Path>, synced: bool) -> Result<LeaderEpochs, LogError> {
         let entries = read_leader_epochs(&dir.join(LEADER_EPOCH_FILE))?;
         let written = u32::from(!synced && !entries.is_empty());
@@ -35,7 +36,7 @@ impl LeaderEpochs {
         LeaderEpochs { dir, entries: Vec::new(), unwritten: false, written: 0, synced: 0 }
     }
 
-    /// Tells that the directory was renamed.
+    /// Updates the path after the directory was renamed.
     pub(crate) fn relocate(&mut self, dir: Arc<Path>) {
         self.dir = dir;
     }
@@ -48,39 +49,40 @@ impl LeaderEpochs {
         self.dir.join(LEADER_EPOCH_FILE)
     }
 
-    /// Notes that `epoch` begins at `start`, dropping entries that contradict it, and brings the file up to that: a
-    /// record of the epoch is about to be written. A killed process leaves the file behind; nobody waits for the disk.
+    /// Records that `epoch` starts at `start`, removes conflicting entries and updates the file. Called before a record
+    /// of the epoch is written. The file is not synced, but it survives a kill of the process.
     pub(crate) fn assign(&mut self, epoch: LeaderEpoch, start: Offset) -> Result<(), LogError> {
         self.unwritten |= self.note(epoch, start);
         if self.unwritten { self.write_now() } else { Ok(()) }
     }
 
-    /// Notes an epoch that has no record yet. A term at the log's end says nothing that a start would not say again
-    /// (recovery drops it), so that the file can wait for the first record: a broker that takes over thousands of
-    /// partitions does not write thousands of files.
+    /// Records an epoch that has no records yet, without writing the file.
     ///
-    /// A term before the newest that has records is one of long ago, as a broker hears of first when it starts: to take it
-    /// would forget all that came after it, and have the log cut by its next leader.
+    /// Recovery drops an epoch that starts at the log end offset anyway, so the write can wait for the first record. A
+    /// broker that becomes leader of thousands of partitions then does not write thousands of files.
+    ///
+    /// An epoch older than the latest one is ignored. A starting broker can see such a stale epoch first. Accepting it
+    /// would remove all later epochs, and the next leader would make this replica truncate its log.
     pub(crate) fn announce(&mut self, epoch: LeaderEpoch, start: Offset) {
         if self.latest().is_none_or(|latest| latest <= epoch) {
             self.unwritten |= self.note(epoch, start);
         }
     }
 
-    /// Takes back what was announced at the log's end.
+    /// Removes the epochs that start at the log end offset, without writing the file.
     pub(crate) fn withdraw(&mut self, end: Offset) {
         self.unwritten |= self.truncate_from_end(end);
     }
 
-    /// Takes a batch that stands in the log. What the entries say of it already stays, with all that comes later: a start
-    /// looks at a part of the log only.
+    /// Records the epoch of a batch found during recovery. If the cache already agrees, it is left unchanged, including
+    /// later entries, because recovery scans only part of the log.
     pub(crate) fn found(&mut self, epoch: LeaderEpoch, offset: Offset) {
         if self.at_offset(offset) != Some(epoch) {
             self.note(epoch, offset);
         }
     }
 
-    /// [`LeaderEpochs::assign`] without the file.
+    /// Like [`LeaderEpochs::assign`], without writing the file. Returns whether anything changed.
     pub(crate) fn note(&mut self, epoch: LeaderEpoch, start: Offset) -> bool {
         if epoch.0 < 0 || start.0 < 0 {
             return false;
@@ -98,8 +100,8 @@ impl LeaderEpochs {
         true
     }
 
-    /// Brings the file up to a log that was cut, or that begins elsewhere. Where there is no room for it, that is done with
-    /// the next append: a start cuts the terms to the log as well.
+    /// Updates the file after a truncation or a change of the log start offset. If the disk is full, the next append
+    /// does it. That is safe, because recovery also truncates the epochs to the log's range.
     pub(crate) fn write(&mut self) -> Result<(), LogError> {
         unless_full(self.write_now())
     }
@@ -112,13 +114,13 @@ impl LeaderEpochs {
         Ok(())
     }
 
-    /// What has to be synced before the batches count as durable: a start after a crash of the system does not look at
-    /// those for their terms.
+    /// Returns the file version that must be synced before the batches count as durable. Recovery after a system crash
+    /// does not read the epochs of durable batches.
     pub(crate) fn unsynced(&self) -> Option<FileVersion> {
         (self.written != self.synced).then_some(FileVersion(self.written))
     }
 
-    /// Tells that a state of the file was synced.
+    /// Records that a version of the file was synced.
     pub(crate) const fn synced(&mut self, FileVersion(version): FileVersion) {
         self.synced = version;
     }
@@ -127,13 +129,14 @@ impl LeaderEpochs {
         self.entries.last().map(|&(epoch, _)| epoch)
     }
 
-    /// The term in which the record at `offset` was written.
+    /// Returns the epoch in which the record at `offset` was written.
     pub(crate) fn at_offset(&self, offset: Offset) -> Option<LeaderEpoch> {
         let n = self.entries.partition_point(|&(_, start)| start <= offset);
         n.checked_sub(1).map(|i| self.entries[i].0)
     }
 
-    /// The largest known epoch up to `epoch`, and where it ended; (-1, -1) if undefined (OffsetForLeaderEpoch).
+    /// Returns the largest known epoch up to `epoch` and its end offset, or (-1, -1) if undefined
+    /// (OffsetForLeaderEpoch).
     pub(crate) fn end_offset_for(&self, epoch: LeaderEpoch, log_end: Offset) -> (LeaderEpoch, Offset) {
         const UNDEFINED: (LeaderEpoch, Offset) = (LeaderEpoch::NONE, Offset::NONE);
         if epoch == LeaderEpoch::NONE {
@@ -144,22 +147,23 @@ impl LeaderEpochs {
         }
         let n = self.entries.partition_point(|&(e, _)| e <= epoch);
         match (n.checked_sub(1), self.entries.get(n)) {
-            // Newer than all we know.
+            // The epoch is newer than all known epochs.
             (_, None) => UNDEFINED,
-            // Older than all we know: it ended where our first began, at the latest.
+            // The epoch is older than all known epochs, so it ended no later than the start of the first one.
             (None, Some(&(_, start))) => (epoch, start),
             (Some(floor), Some(&(_, start))) => (self.entries[floor].0, start),
         }
     }
 
-    /// Drops terms that began at or after `end`. Whether anything changed.
+    /// Removes the epochs that start at or after `end`. Returns whether anything changed.
     pub(crate) fn truncate_from_end(&mut self, end: Offset) -> bool {
         let before = self.entries.len();
         self.entries.retain(|&(_, start)| start < end);
         self.entries.len() != before
     }
 
-    /// Drops terms that ended before `start`; the one that holds it now begins there. Whether anything changed.
+    /// Removes the epochs that ended before `start`, and makes the epoch that contains it start there. Returns whether
+    /// anything changed.
     pub(crate) fn truncate_from_start(&mut self, start: Offset) -> bool {
         let n = self.entries.partition_point(|&(_, s)| s <= start);
         let Some(holder) = n.checked_sub(1) else { return false };
@@ -194,7 +198,7 @@ mod tests {
     }
 
     #[test]
-    fn a_term_of_long_ago_is_not_announced_over_what_came_after_it() {
+    fn a_stale_epoch_does_not_remove_later_epochs() {
         let mut log = epochs(&[(3, 10), (4, 20), (10, 30)]);
         log.announce(LeaderEpoch(4), Offset(60));
         assert_eq!(plain(&log), [(3, 10), (4, 20), (10, 30)]);
@@ -219,13 +223,13 @@ mod tests {
     }
 
     #[test]
-    fn contradicting_entries_make_way() {
+    fn conflicting_entries_are_removed() {
         assert_eq!(plain(&epochs(&[(1, 5), (2, 10), (2, 12), (3, 8)])), [(1, 5), (3, 8)]);
         assert_eq!(plain(&epochs(&[(4, 5), (2, 10)])), [(2, 10)]);
     }
 
     #[test]
-    fn truncation_cuts_at_both_ends() {
+    fn truncates_from_both_ends() {
         let mut e = epochs(&[(1, 5), (2, 10), (3, 20)]);
         assert!(e.truncate_from_end(Offset(20)));
         assert_eq!(plain(&e), [(1, 5), (2, 10)]);

@@ -1,4 +1,4 @@
-//! Faults of the log room. Each names the file, so that the broker can tell which disk failed.
+//! Errors of the log crate. Each names its file, so that the broker can identify the failed disk.
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -8,42 +8,43 @@ use crate::producers::ProducerRefusal;
 use logbus_model::Offset;
 use logbus_wire::batch::BatchError;
 
-/// A fault: the disk or what stands on it.
+/// An I/O error or corrupt data.
 #[derive(Debug, thiserror::Error)]
 pub enum LogError {
-    /// The operating system refused.
+    /// A system call failed.
     #[error("cannot {action} {}: {source}", .path.display())]
     Io {
-        /// What was tried, as in "write to".
+        /// The attempted action, such as "write to".
         action: &'static str,
-        /// On which file.
+        /// The file.
         path: PathBuf,
-        /// What it said.
+        /// The operating system's error.
         #[source]
         source: io::Error,
     },
-    /// A file does not hold what it must, and cannot be rebuilt from others.
+    /// A file is corrupt and cannot be rebuilt from other files.
     #[error("{} is corrupt: {reason}", .path.display())]
     Corrupt {
         /// The file.
         path: PathBuf,
-        /// What is wrong with it.
+        /// A description of the corruption.
         reason: String,
     },
-    /// No fault: a lookup that was not to wait for the disk would have had to.
+    /// A non-blocking lookup would have had to wait for the disk. This is not a failure.
     #[error("position {position} of {} is not in the page cache", .path.display())]
     NotCached {
         /// The file.
         path: PathBuf,
-        /// Where it was to be read.
+        /// The position of the read.
         position: u64,
     },
-    /// The log took no more writes after a fault: what is on disk is unknown until it is opened again (KAFKA-10778).
-    #[error("the log in {} takes no writes since an earlier fault ({cause}); restart the broker once the disk is sound", .path.display())]
+    /// The log rejects writes after an earlier error, because its state on disk is unknown until it is reopened
+    /// (KAFKA-10778).
+    #[error("the log in {} rejects writes after an earlier error ({cause}); fix the disk and restart the broker", .path.display())]
     Fenced {
         /// The log's directory.
         path: PathBuf,
-        /// The first fault.
+        /// The original error.
         cause: Arc<str>,
     },
 }
@@ -53,25 +54,25 @@ impl LogError {
         LogError::Corrupt { path: path.to_owned(), reason: reason.into() }
     }
 
-    /// Whether the disk is full, or what this user may have of it. Nothing is wrong with what stands there, and there may
-    /// be room again.
+    /// Returns whether the disk is full or the user's quota is exceeded. Existing data is intact, and a retry may
+    /// succeed.
     pub fn is_full(&self) -> bool {
         use io::ErrorKind::{QuotaExceeded, StorageFull};
         matches!(self, LogError::Io { source, .. } if matches!(source.kind(), StorageFull | QuotaExceeded))
     }
 
-    /// Whether the operating system said that the file is not there.
+    /// Returns whether the file does not exist.
     pub fn is_not_found(&self) -> bool {
         matches!(self, LogError::Io { source, .. } if source.kind() == io::ErrorKind::NotFound)
     }
 }
 
-/// Makes do without something that can be written later, or found out again, where there is no room for it.
+/// Ignores a disk-full error. Use it for data that can be written later or rebuilt.
 pub(crate) fn unless_full(result: Result<(), LogError>) -> Result<(), LogError> {
     result.or_else(|fault| if fault.is_full() { Ok(()) } else { Err(fault) })
 }
 
-/// Adds the file and the deed to an I/O error.
+/// Adds the action and the file to an I/O error.
 pub(crate) trait IoContext<T> {
     fn at(self, action: &'static str, path: &Path) -> Result<T, LogError>;
 }
@@ -88,53 +89,53 @@ impl<T> IoContext<T> for Result<T, rustix::io::Errno> {
     }
 }
 
-/// Why an append was not done.
+/// An error from an append.
 #[derive(Debug, thiserror::Error)]
 pub enum AppendError {
-    /// The producer's epoch, sequence or transaction state forbids it.
+    /// The producer's epoch, sequence or transaction state is invalid.
     #[error(transparent)]
     Producer(#[from] ProducerRefusal),
     /// The batches do not fit into one segment (RECORD_LIST_TOO_LARGE).
     #[error("{bytes} bytes of batches do not fit into a segment of {segment_bytes} bytes (segment.bytes)")]
     TooLarge {
-        /// Bytes of the batches.
+        /// Total size of the batches.
         bytes: u64,
         /// `segment.bytes`.
         segment_bytes: u64,
     },
-    /// The batches cannot stand in a log (INVALID_RECORD).
+    /// The batches are invalid (INVALID_RECORD).
     #[error("{0}")]
     Invalid(&'static str),
-    /// A follower got batches below the end of its log, or in falling order.
-    #[error("the batch at offset {got} does not come after the log's end, {expected}")]
+    /// A follower received batches below its log end offset, or out of order.
+    #[error("out-of-order batch: base offset {got} is below the next expected offset {expected}")]
     OutOfOrderOffset {
-        /// The least offset that would do.
+        /// The lowest acceptable offset.
         expected: Offset,
-        /// The batch's first.
+        /// The batch's base offset.
         got: Offset,
     },
-    /// A batch whose content is malformed.
+    /// A batch is malformed.
     #[error(transparent)]
     Batch(#[from] BatchError),
-    /// The disk.
+    /// A storage error.
     #[error(transparent)]
     Log(#[from] LogError),
 }
 
-/// Why nothing was read.
+/// An error from a read.
 #[derive(Debug, thiserror::Error)]
 pub enum ReadError {
     /// The offset is not in the log (OFFSET_OUT_OF_RANGE).
-    #[error("offset {offset} is outside the log, which spans {start} to {end}")]
+    #[error("offset {offset} is out of range (log start offset {start}, log end offset {end})")]
     OutOfRange {
-        /// What was asked for.
+        /// The requested offset.
         offset: Offset,
         /// Log start offset.
         start: Offset,
         /// Log end offset.
         end: Offset,
     },
-    /// The disk.
+    /// A storage error.
     #[error(transparent)]
     Log(#[from] LogError),
 }

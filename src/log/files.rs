@@ -1,4 +1,4 @@
-//! The small files of a log directory, each with its exact format, and the one way to replace a file.
+//! The formats of the small files in a log directory, and atomic file replacement.
 
 mod atomic;
 mod checkpoint;

@@ -1,4 +1,4 @@
-//! Durability: flushing, checkpoints, and closing in order.
+//! Durability: flushes, checkpoints and clean shutdown.
 
 use std::fs::File;
 use std::path::PathBuf;
@@ -12,27 +12,27 @@ use super::open::remove_all;
 use super::open_files::OPEN_FILES;
 use logbus_model::{Offset, TimestampMs};
 
-/// The files that a flush must sync, so that it can be done without the log's lock.
+/// The files that a flush must sync, so that the sync can run without the log's lock.
 ///
-/// Sync it once; if that fails, give the error to [`Log::flushed`], which fences the log. A failed sync must not be
-/// tried again: the kernel may have dropped the pages that it could not write.
+/// Sync a ticket only once. If that fails, pass the error to [`Log::flushed`], which fences the log. Never retry a
+/// failed sync, because the kernel may have dropped the pages that it could not write.
 #[derive(Debug)]
 pub struct FlushTicket {
     files: Vec<(Arc<File>, PathBuf)>,
     dir: Option<Arc<std::path::Path>>,
-    /// Whether that directory's own name may be new, too.
+    /// Whether `dir` itself may be new, so that its parent must be synced too.
     is_new_log: bool,
-    /// Base offsets of the segments whose names the sync of `dir` makes durable.
+    /// Base offsets of the segments whose directory entries become durable when `dir` is synced.
     new: Vec<Offset>,
-    /// The state of the leader epochs' file, if that is to be synced too.
+    /// The version of the leader epoch file, if it must be synced too.
     epochs: Option<FileVersion>,
     up_to: Offset,
-    /// How often the log had been cut when the ticket was made.
+    /// The log's truncation count when the ticket was created.
     cuts: u64,
 }
 
 impl FlushTicket {
-    /// Everything below is durable once [`FlushTicket::sync`] succeeded.
+    /// Returns the offset below which everything is durable once [`FlushTicket::sync`] succeeds.
     pub const fn up_to(&self) -> Offset {
         self.up_to
     }
@@ -42,7 +42,7 @@ impl FlushTicket {
         self.dir.is_some()
     }
 
-    /// Syncs the files, and the directory if a name in it is new.
+    /// Syncs the files, and the directory if it has new entries.
     pub fn sync(&self) -> Result<(), LogError> {
         for (file, path) in &self.files {
             file.sync_data().at("sync", path)?;
@@ -54,13 +54,13 @@ impl FlushTicket {
 }
 
 impl Log {
-    /// The files to sync so that everything appended so far is durable; `None` if all is.
+    /// Returns the files to sync to make all appended records durable, or `None` if they already are.
     ///
     /// # Errors
     /// [`LogError`] if a file cannot be opened or the log is fenced.
     pub fn flush_ticket(&self) -> Result<Option<FlushTicket>, LogError> {
         self.check_fence()?;
-        // Without their indexes nothing may count as durable that stands in sealed segments; those wait for room.
+        // Sealed segments must not count as durable while their indexes are waiting for free space.
         if self.recovery_point >= self.end || self.has_left_indexes {
             return Ok(None);
         }
@@ -82,8 +82,8 @@ impl Log {
             if segment.has_aborted {
                 also(FileKind::TxnIndex)?;
             }
-            // Indexes are trusted once the recovery point has passed them: sealed ones in whole, the written one as far
-            // as the last mark brought it.
+            // Recovery trusts indexes below the recovery point: those of sealed segments entirely, and those of the
+            // active segment up to the last checkpoint.
             if i < active || self.marked > self.recovery_point {
                 also(FileKind::OffsetIndex)?;
                 also(FileKind::TimeIndex)?;
@@ -98,11 +98,13 @@ impl Log {
         Ok(Some(FlushTicket { files, dir, is_new_log, new, epochs, up_to: self.end, cuts: self.cuts }))
     }
 
-    /// Books the outcome of a ticket's sync. Tickets of one log are synced one after the other: the kernel tells of a
-    /// failed write once, so of two syncs at the same time one could take the error and the other claim success.
+    /// Records the result of a ticket's sync.
+    ///
+    /// The tickets of one log must be synced one at a time. The kernel reports a failed write only once, so one of two
+    /// concurrent syncs could get the error while the other reports success.
     ///
     /// # Errors
-    /// The ticket's own error, after fencing the log; [`LogError::Fenced`] if it was fenced meanwhile.
+    /// The ticket's own error, after fencing the log, or [`LogError::Fenced`] if the log was fenced in the meantime.
     pub fn flushed(
         &mut self,
         ticket: &FlushTicket,
@@ -114,7 +116,7 @@ impl Log {
         if let Some(version) = ticket.epochs {
             self.epochs.synced(version);
         }
-        // After a cut, other records may stand where the synced ones stood.
+        // After a truncation, the synced offsets may hold different records.
         if ticket.cuts != self.cuts {
             return Ok(());
         }
@@ -126,10 +128,10 @@ impl Log {
         Ok(())
     }
 
-    /// Makes everything below `up_to` durable, and whatever else stands in the same segments.
+    /// Makes everything below `up_to` durable, along with the rest of the same segments.
     ///
     /// # Errors
-    /// [`LogError`]; the log is fenced then.
+    /// [`LogError`]. The log is then fenced.
     pub fn flush(&mut self, up_to: Offset, now: TimestampMs) -> Result<(), LogError> {
         if up_to <= self.recovery_point {
             return Ok(());
@@ -141,42 +143,43 @@ impl Log {
         }
     }
 
-    /// When it was last synced, or opened, if something was appended since.
+    /// Returns the time of the last flush (or of opening), if records were appended since.
     pub fn unsynced_since(&self) -> Option<TimestampMs> {
         (self.recovery_point < self.end).then_some(self.last_flush)
     }
 
-    /// Whether `flush.ms` asks for a flush.
+    /// Returns whether `flush.ms` requires a flush.
     pub fn flush_due(&self, now: TimestampMs) -> bool {
         self.recovery_point < self.end && self.config.flush_ms.is_some_and(|ms| now - self.last_flush >= ms)
     }
 
-    /// Flushes, and writes the active index and a producer snapshot, so that a start after a crash reads only what
-    /// came after. Returns the recovery point to be put into the checkpoint file.
+    /// Flushes the log and writes the active indexes and a producer snapshot, so that crash recovery only reads later
+    /// data. Returns the recovery point for the checkpoint file.
     ///
     /// # Errors
-    /// [`LogError`]; the log is fenced then.
+    /// [`LogError`]. The log is then fenced.
     pub fn checkpoint(&mut self, now: TimestampMs) -> Result<Offset, LogError> {
         self.prepare_checkpoint()?;
         self.flush(self.end, now)?;
         Ok(self.recovery_point)
     }
 
-    /// The part of a checkpoint that needs the log's lock: index and snapshot are written, a [`FlushTicket`] may follow
-    /// and syncs them with the data.
+    /// Performs the part of a checkpoint that needs the log's lock: writes the indexes and the snapshot. A
+    /// [`FlushTicket`] can then sync them with the data.
     ///
     /// # Errors
-    /// [`LogError`]; the log is fenced then.
+    /// [`LogError`]. The log is then fenced.
     pub fn prepare_checkpoint(&mut self) -> Result<(), LogError> {
         if self.recovery_point < self.end { self.mark() } else { self.check_fence() }
     }
 
-    /// Writes what a start needs to trust the log up to here: the active index and a producer snapshot. Nothing is
-    /// synced. What was written outlives the process as long as the system runs, so that a start after a kill begins
-    /// its scan at the mark; after a crash of the system the recovery point alone counts.
+    /// Writes the active indexes and a producer snapshot, without syncing.
+    ///
+    /// Unsynced writes survive a kill of the process, so recovery after a kill can start its scan here. After a system
+    /// crash, only the recovery point is trusted.
     ///
     /// # Errors
-    /// [`LogError`]; the log is fenced then.
+    /// [`LogError`]. The log is then fenced.
     pub fn mark(&mut self) -> Result<(), LogError> {
         self.check_fence()?;
         if self.marked < self.end {
@@ -190,10 +193,11 @@ impl Log {
         Ok(())
     }
 
-    /// Closes the log in order: indexes, snapshot and data on disk. After this the directory may be marked clean.
+    /// Closes the log for a clean shutdown, with indexes, snapshot and data on disk. The directory can then be marked
+    /// clean.
     ///
     /// # Errors
-    /// [`LogError`] if anything could not be written: then the directory must not be marked clean.
+    /// [`LogError`] if any write fails. The directory must not be marked clean in that case.
     pub fn close_clean(&mut self, now: TimestampMs) -> Result<Offset, LogError> {
         self.check_fence()?;
         self.write_left_indexes()?;
@@ -202,7 +206,7 @@ impl Log {
         (self.marked, self.unmarked) = (self.end, 0);
         self.flush(self.end, now)?;
         if let Some(version) = self.epochs.unsynced() {
-            // A cut wrote it, and nothing was appended since.
+            // A truncation wrote the file, and nothing was appended since.
             let (file, path) = to_sync(self.epochs.path())?;
             file.sync_data().at("sync", &path)?;
             sync_dir(&self.dir)?;
@@ -212,9 +216,11 @@ impl Log {
         Ok(self.recovery_point)
     }
 
-    /// Writes the producer state as of `offset`. One snapshot for each segment's base is kept, and the newest.
+    /// Writes the producer state as of `offset`. The snapshot at each segment's base offset is kept, and so is the
+    /// latest.
     ///
-    /// It is renamed into place but not synced: its checksum tells a torn one, and the batches can replace it.
+    /// The file is renamed into place but not synced. Its CRC detects a torn write, and it can be rebuilt from the
+    /// batches.
     pub(super) fn take_snapshot(&mut self, offset: Offset) -> Result<(), LogError> {
         if offset <= self.last_snapshot {
             return Ok(());
@@ -229,7 +235,7 @@ impl Log {
     }
 }
 
-/// A file that stands in the directory, for a ticket.
+/// Opens an existing file for a flush ticket.
 fn to_sync(path: PathBuf) -> Result<(Arc<File>, PathBuf), LogError> {
     let file = OPEN_FILES.with_room(|| File::open(&path)).at("open", &path)?;
     Ok((Arc::new(file), path))

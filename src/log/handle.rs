@@ -1,4 +1,4 @@
-//! The log itself: what it holds, and what it tells of itself.
+//! The [`Log`] type and its accessors.
 
 use std::collections::VecDeque;
 use std::fs;
@@ -14,86 +14,87 @@ use super::segment::Segment;
 use super::verify::Damage;
 use logbus_model::{LeaderEpoch, Offset, ProducerId, TimestampMs};
 
-/// One append-only log in a directory of its own.
+/// An append-only log in its own directory.
 ///
-/// A plain value: the owner locks it. Reads need `&self` only. Any fault of the disk during a write fences the log;
-/// it must be opened anew, which finds out what really stands on the disk.
+/// It has no internal lock, so the owner must lock it. Reads only need `&self`. Any disk error during a write fences
+/// the log. It must then be reopened, which recovers the actual state from disk.
 #[derive(Debug)]
 pub struct Log {
     pub(super) dir: Arc<Path>,
     pub(super) config: Arc<LogConfig>,
-    /// Ascending by base offset; the last one is written. Never empty.
+    /// The segments, by ascending base offset. The last one is the active segment. Never empty.
     pub(super) segments: Vec<Segment>,
     pub(super) start: Offset,
     pub(super) end: Offset,
     pub(super) recovery_point: Offset,
-    /// How often records were cut off the end.
+    /// Number of truncations so far.
     pub(super) cuts: u64,
-    /// The least offset to which that was, as far as nobody has asked for it.
+    /// The lowest truncation offset since the last call to [`Log::take_truncation_offset`].
     pub(super) cut_to: Option<Offset>,
     pub(super) producers: ProducerStates,
-    /// Offset up to which the newest producer snapshot speaks.
+    /// Offset of the latest producer snapshot.
     pub(super) last_snapshot: Offset,
     pub(super) epochs: LeaderEpochs,
     pub(super) last_flush: TimestampMs,
     pub(super) fence: Option<Arc<str>>,
-    /// Renamed files, with the time to remove them.
+    /// Files renamed for deletion, with the time at which to remove each.
     pub(super) retired: VecDeque<(TimestampMs, PathBuf)>,
-    /// The directory is there.
+    /// Whether the directory exists.
     pub(super) has_dir: bool,
-    /// Bytes that stand behind the last mark.
+    /// Bytes appended since the last checkpoint.
     pub(super) unmarked: u64,
-    /// Bytes appended since [`Log::take_appended`] last gave ranges.
+    /// Bytes appended since [`Log::take_appended`] last returned ranges.
     pub(super) untold: u64,
-    /// Everything below has its index and a producer snapshot in the files, synced or not.
+    /// The offset up to which indexes and a producer snapshot have been written, though not necessarily synced.
     pub(super) marked: Offset,
-    /// What was found not to be what was written.
+    /// The corruption found so far, if any.
     pub(super) damage: Option<Box<Damage>>,
-    /// There was no room for the indexes of a sealed segment yet.
+    /// Whether the indexes of a sealed segment are unwritten because the disk was full.
     pub(super) has_left_indexes: bool,
-    /// Where the log ended before all of it was lost, if it ended behind what is left.
+    /// The former log end offset if all segments were lost, and it is above the current one.
     pub(super) lost_end: Offset,
     /// The content of `logbus-catch-up`.
     pub(super) catch_up: Option<CatchUp>,
 }
 
 impl Log {
-    /// The directory.
+    /// Returns the log's directory.
     pub fn dir(&self) -> &Path {
         &self.dir
     }
 
-    /// The settings.
+    /// Returns the log's configuration.
     pub fn config(&self) -> &Arc<LogConfig> {
         &self.config
     }
 
-    /// Puts other settings in force, from the next append on.
+    /// Replaces the configuration, effective from the next append.
     pub fn set_config(&mut self, config: Arc<LogConfig>) {
         self.config = config;
     }
 
-    /// Log start offset: the first that may be read.
+    /// Returns the log start offset: the first offset that can be read.
     pub const fn start_offset(&self) -> Offset {
         self.start
     }
 
-    /// Log end offset: the next to be written.
+    /// Returns the log end offset: the next offset to be written.
     pub const fn end_offset(&self) -> Offset {
         self.end
     }
 
-    /// Where the log is known to have ended, if files tell so that outlived its records. A leader must not go on before.
+    /// Returns the former log end offset, if other files show it after the segments were lost. A leader must not append
+    /// below it.
     pub const fn lost_end(&self) -> Offset {
         self.lost_end
     }
 
-    /// Everything below was synced to disk.
+    /// Returns the recovery point. Everything below it is synced to disk.
     pub const fn recovery_point(&self) -> Offset {
         self.recovery_point
     }
 
-    /// Makes the directory, if it is not there yet. Needed before anything else is put into it; an append does it.
+    /// Creates the directory if it does not exist. Call this before writing any file to it. An append does so itself.
     pub fn ensure_dir(&mut self) -> Result<(), LogError> {
         if !self.has_dir {
             fs::create_dir_all(&self.dir).at("create", &self.dir)?;
@@ -102,101 +103,102 @@ impl Log {
         Ok(())
     }
 
-    /// Bytes that a start after a kill would have to scan: what came after the last mark (`Log::mark`).
+    /// Returns the number of bytes appended since the last checkpoint, which recovery after a kill would have to scan.
     pub const fn unmarked_bytes(&self) -> u64 {
         self.unmarked
     }
 
-    /// The offset of the last mark: everything below has its index and a producer snapshot in the files, synced or not.
+    /// Returns the offset of the last checkpoint. Indexes and a producer snapshot have been written up to it, though
+    /// not necessarily synced.
     pub const fn marked(&self) -> Offset {
         self.marked
     }
 
-    /// Bytes of all segments.
+    /// Returns the total size of all segments.
     pub fn size(&self) -> u64 {
         self.segments.iter().map(|segment| segment.size).sum()
     }
 
-    /// Number of segments, the written one included.
+    /// Returns the number of segments, including the active one.
     pub fn segment_count(&self) -> usize {
         self.segments.len()
     }
 
-    /// Base offset of the segment that is written.
+    /// Returns the base offset of the active segment.
     pub fn active_base_offset(&self) -> Offset {
         self.active().base
     }
 
-    /// Base offset and size of every segment, ascending.
+    /// Returns the base offset and size of every segment, in ascending order.
     pub fn segments(&self) -> impl Iterator<Item = (Offset, u64)> {
         self.segments.iter().map(|segment| (segment.base, segment.size))
     }
 
-    /// Whether an earlier fault closed the log to writes, and which.
+    /// Returns the error that fenced the log, if any.
     pub fn fence_cause(&self) -> Option<&str> {
         self.fence.as_deref()
     }
 
-    /// The newest leader epoch in the log.
+    /// Returns the latest leader epoch in the log.
     pub fn latest_epoch(&self) -> Option<LeaderEpoch> {
         self.epochs.latest()
     }
 
-    /// The leader epoch in which the record at `offset` was written.
+    /// Returns the leader epoch in which the record at `offset` was written.
     pub fn epoch_at(&self, offset: Offset) -> Option<LeaderEpoch> {
         self.epochs.at_offset(offset)
     }
 
-    /// Every leader epoch with its start offset, ascending.
+    /// Returns every leader epoch with its start offset, in ascending order.
     pub fn leader_epochs(&self) -> &[(LeaderEpoch, Offset)] {
         self.epochs.entries()
     }
 
-    /// The largest epoch up to `epoch` in the log, and its end offset; (-1, -1) if undefined (OffsetForLeaderEpoch).
+    /// Returns the largest epoch up to `epoch` and its end offset, or (-1, -1) if undefined (OffsetForLeaderEpoch).
     pub fn end_offset_for_epoch(&self, epoch: LeaderEpoch) -> (LeaderEpoch, Offset) {
         self.epochs.end_offset_for(epoch, self.end)
     }
 
-    /// Notes that a leader's term begins at `start`, before its first append. The file is written with that append.
+    /// Records that a leader epoch starts at `start`. The checkpoint file is written with the epoch's first append.
     pub fn assign_epoch_start(&mut self, epoch: LeaderEpoch, start: Offset) -> Result<(), LogError> {
         self.check_fence()?;
         self.epochs.announce(epoch, start);
         Ok(())
     }
 
-    /// The last stable offset under a high watermark: what read_committed may see up to. A transaction that began
-    /// below the log start offset holds it at the log start offset.
+    /// Returns the last stable offset for a high watermark, which is the limit for `read_committed` consumers. A
+    /// transaction that began below the log start offset holds it at the log start offset.
     pub fn last_stable_offset(&self, high_watermark: Offset) -> Offset {
         let first_unstable = self.producers.first_unstable_offset(high_watermark);
         first_unstable.map_or(high_watermark, |first| first.max(self.start).min(high_watermark))
     }
 
-    /// Tells that the high watermark moved, so that ended transactions below it are forgotten.
+    /// Drops the completed transactions below the new high watermark.
     pub fn on_high_watermark(&mut self, high_watermark: Offset) {
         self.producers.on_high_watermark(high_watermark);
     }
 
-    /// Every producer that the log remembers.
+    /// Returns every producer that has state in this log.
     pub fn producers(&self) -> impl Iterator<Item = (ProducerId, &ProducerEntry)> {
         self.producers.iter()
     }
 
-    /// What the log remembers of its producers.
+    /// Returns the producer state.
     pub const fn producer_states(&self) -> &ProducerStates {
         &self.producers
     }
 
-    /// Forgets producers that were idle too long. Returns how many.
+    /// Expires idle producers. Returns how many were removed.
     pub fn expire_producers(&mut self, now: TimestampMs) -> usize {
         self.producers.expire(now, self.config.producer_id_expiration_ms)
     }
 
     pub(super) fn active(&self) -> &Segment {
-        self.segments.last().expect("a log always has a segment: open makes one and no removal takes the last")
+        self.segments.last().expect("a log always has an active segment")
     }
 
     pub(super) fn active_mut(&mut self) -> &mut Segment {
-        self.segments.last_mut().expect("a log always has a segment: open makes one and no removal takes the last")
+        self.segments.last_mut().expect("a log always has an active segment")
     }
 
     pub(super) fn check_fence(&self) -> Result<(), LogError> {
@@ -206,12 +208,12 @@ impl Log {
         }
     }
 
-    /// Closes the log to every write: its directory is about to go, and its name to another log.
+    /// Fences the log because its directory is about to be removed. Another log may then reuse the name.
     pub fn retire(&mut self) {
         self.fence = Some("the partition was removed from this broker".into());
     }
 
-    /// Fences the log for an error, unless it is fenced already.
+    /// Fences the log on an error, unless it is already fenced.
     pub(super) fn fenced_if_failed<T>(&mut self, result: Result<T, LogError>) -> Result<T, LogError> {
         if let Err(error) = &result
             && self.fence.is_none()
@@ -221,7 +223,7 @@ impl Log {
         result
     }
 
-    /// The same, where a full disk leaves everything as it was: what did not fit may be tried again.
+    /// Like [`Log::fence_on_error`], except for a disk-full error, which changes nothing and can be retried.
     pub(super) fn fenced_unless_full<T>(&mut self, result: Result<T, LogError>) -> Result<T, LogError> {
         match result {
             Err(fault) if fault.is_full() => Err(fault),
@@ -229,7 +231,7 @@ impl Log {
         }
     }
 
-    /// Has the written segment own room for so many more bytes, so that others cannot fill the disk under it.
+    /// Preallocates `bytes` more for the active segment, so that other writers cannot use up the space.
     ///
     /// # Errors
     /// [`LogError`] if its file cannot be opened.
@@ -237,7 +239,7 @@ impl Log {
         self.active_mut().keep_room(bytes)
     }
 
-    /// Writes the indexes of sealed segments that a start on a full disk had to keep in memory.
+    /// Writes the indexes of sealed segments that recovery had to keep in memory because the disk was full.
     pub(super) fn write_left_indexes(&mut self) -> Result<(), LogError> {
         if self.has_left_indexes {
             let active = self.segments.len() - 1;
@@ -247,17 +249,17 @@ impl Log {
         Ok(())
     }
 
-    /// Closes the files of all segments but the written one.
+    /// Closes the files of all segments except the active one.
     pub fn release_closed(&self) {
         let active = self.segments.len() - 1;
         self.segments[..active].iter().for_each(Segment::release);
     }
 
-    /// Closes files and frees indexes that are open for no reader or writer. The indexes are written first, so that
-    /// the next read finds its way. Cheap if the log is idle already.
+    /// Closes the files and frees the indexes that no reader or writer is using. The indexes are written first, so that
+    /// later reads can use them. This is cheap if the log is already idle.
     ///
     /// # Errors
-    /// [`LogError`] if an index cannot be written; the log is fenced then.
+    /// [`LogError`] if an index cannot be written. The log is then fenced.
     pub fn release_idle(&mut self) -> Result<(), LogError> {
         self.check_fence()?;
         let sealed = self.write_left_indexes().and_then(|()| self.active_mut().seal());

@@ -1,7 +1,9 @@
-//! Offset and time index of a segment: in memory while the segment is written, searched on disk once it is sealed.
+//! The offset index and time index of a segment. They are in memory while the segment is active, and searched on disk
+//! once it is sealed.
 //!
-//! `.index` holds (relative last offset of a batch, position of its first byte), `.timeindex` (largest timestamp so
-//! far, relative last offset of the batch that set it); both only for a batch every `index.interval.bytes`.
+//! An `.index` entry holds the relative last offset of a batch and the batch's position. A `.timeindex` entry holds the
+//! largest timestamp so far and the relative last offset of its batch. Only one batch per `index.interval.bytes` is
+//! indexed.
 
 use std::fs::{File, OpenOptions};
 use std::os::unix::fs::FileExt;
@@ -11,22 +13,22 @@ use super::error::{IoContext, LogError};
 use super::open_files::OPEN_FILES;
 use super::source::Source;
 
-/// Entries of an [`IndexWindow`]: 4 MiB of the log or more, with Kafka's `index.interval.bytes`.
+/// Number of entries in an [`IndexWindow`]. They cover at least 4 MiB of log with the default `index.interval.bytes`.
 const WINDOW: usize = 1024;
 
 /// An entry of an index file: fixed size, big-endian.
 pub trait Entry: Copy {
-    /// Bytes of an entry.
+    /// Size of an entry, in bytes.
     const LEN: usize;
-    /// Reads an entry; `bytes` are as many as it has.
+    /// Decodes an entry from `LEN` bytes.
     fn decode(bytes: &[u8]) -> Self;
     /// Appends the bytes of the entry.
     fn encode(self, out: &mut Vec<u8>);
-    /// Whether `self` may follow `before` in a file.
+    /// Returns whether `self` can follow `before` in a file.
     fn follows(self, before: Self) -> bool;
 }
 
-/// Where a batch begins.
+/// An offset index entry: the position of a batch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct OffsetEntry {
     /// Last offset of the batch, relative to the segment's base.
@@ -35,12 +37,12 @@ pub struct OffsetEntry {
     pub position: u32,
 }
 
-/// How late the segment's records are up to an offset.
+/// A time index entry: the largest timestamp up to an offset.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct TimeEntry {
     /// Largest timestamp so far, in milliseconds.
     pub timestamp: i64,
-    /// Last offset of the batch that has it, relative to the segment's base.
+    /// Last offset of the batch with that timestamp, relative to the segment's base.
     pub offset: u32,
 }
 
@@ -83,7 +85,7 @@ impl Entry for TimeEntry {
     }
 }
 
-/// Entries in memory, and how many of them stand in the file.
+/// An index in memory, with the number of entries already written to its file.
 #[derive(Debug)]
 pub(crate) struct MemoryIndex<E> {
     entries: Vec<E>,
@@ -108,11 +110,11 @@ impl<E: Entry> MemoryIndex<E> {
     /// Keeps the first `len` entries.
     pub(crate) fn truncate(&mut self, len: usize) {
         self.entries.truncate(len);
-        // What the file holds beyond is cut off at the next write.
+        // The next write truncates the file.
         self.written = self.written.min(len);
     }
 
-    /// Loads a file up to its first entry that cannot stand there: a preallocated file ends in zeros.
+    /// Loads a file up to its first out-of-order entry, because a preallocated file ends in zeros.
     pub(crate) fn load(path: &Path, max_bytes: usize) -> Result<MemoryIndex<E>, LogError> {
         let bytes = match OPEN_FILES.with_room(|| std::fs::read(path)) {
             Ok(bytes) => bytes,
@@ -130,7 +132,7 @@ impl<E: Entry> MemoryIndex<E> {
         Ok(MemoryIndex { entries, written })
     }
 
-    /// Brings the file up to the entries: appends what is new and cuts what is not here.
+    /// Updates the file: appends new entries and truncates removed ones.
     pub(crate) fn write(&mut self, path: &Path) -> Result<(), LogError> {
         let open = || OpenOptions::new().create(true).truncate(false).write(true).open(path);
         let file = OPEN_FILES.with_room(open).at("open", path)?;
@@ -141,7 +143,7 @@ impl<E: Entry> MemoryIndex<E> {
         }
         file.write_all_at(&bytes, at).at("write to", path)?;
         let len = at + bytes.len() as u64;
-        // A resize may wait for the disk, even where it changes nothing.
+        // A resize may block on the disk even if the size does not change.
         if file.metadata().at("stat", path)?.len() != len {
             file.set_len(len).at("resize", path)?;
         }
@@ -150,7 +152,7 @@ impl<E: Entry> MemoryIndex<E> {
     }
 }
 
-/// A part of an index file in memory: who reads a sealed segment from front to back finds his next places in it.
+/// A cached part of an index file, which serves the next lookups of a sequential reader of a sealed segment.
 #[derive(Debug)]
 pub(crate) struct IndexWindow<E> {
     entries: Box<[E]>,
@@ -163,26 +165,26 @@ impl<E: Entry> IndexWindow<E> {
         &self.entries
     }
 
-    /// Whether the prefix of the whole index for which `holds` is true ends in here.
+    /// Returns whether the window contains the end of the index prefix for which `predicate` is true.
     pub(crate) fn covers(&self, holds: impl Fn(E) -> bool) -> bool {
         (self.is_first || self.entries.first().is_some_and(|entry| holds(*entry)))
             && (self.is_last || self.entries.last().is_some_and(|entry| !holds(*entry)))
     }
 }
 
-/// An index to search, wherever it is.
+/// A searchable index, in memory or on disk.
 pub(crate) enum IndexView<'a, E> {
     Memory(&'a [E]),
     Disk { file: File, path: &'a Path, len: usize, source: Source },
 }
 
 impl<'a, E: Entry> IndexView<'a, E> {
-    /// Opens an index file for searching; a missing one is empty.
+    /// Opens an index file for searching. A missing file is an empty index.
     pub(crate) fn open(path: &'a Path) -> Result<IndexView<'a, E>, LogError> {
         IndexView::open_from(path, Source::Disk)
     }
 
-    /// The same for who may not want to wait for the disk.
+    /// Like [`IndexView::open`], for a caller that may not want to block on the disk.
     pub(crate) fn open_from(path: &'a Path, source: Source) -> Result<IndexView<'a, E>, LogError> {
         let file = match OPEN_FILES.with_room(|| File::open(path)) {
             Ok(file) => file,
@@ -211,12 +213,12 @@ impl<'a, E: Entry> IndexView<'a, E> {
         }
     }
 
-    /// The last entry for which `holds` is true, given that it is true for a prefix.
+    /// Returns the last entry for which `predicate` is true. It must be true for a prefix of the index.
     pub(crate) fn last_where(&self, holds: impl Fn(E) -> bool) -> Result<Option<E>, LogError> {
         self.count_where(holds)?.checked_sub(1).map(|i| self.get(i)).transpose()
     }
 
-    /// The length of that prefix.
+    /// Returns the length of the prefix for which `predicate` is true.
     fn count_where(&self, holds: impl Fn(E) -> bool) -> Result<usize, LogError> {
         let (mut low, mut high) = (0, self.len());
         while low < high {
@@ -230,7 +232,8 @@ impl<'a, E: Entry> IndexView<'a, E> {
         Ok(low)
     }
 
-    /// The entries from the last of that prefix on, and the one before it: a read begins there that goes on where one ended.
+    /// Returns a window that starts two entries before the end of that prefix. The extra entry serves a read that
+    /// continues where the previous one ended.
     pub(crate) fn window(&self, holds: impl Fn(E) -> bool) -> Result<IndexWindow<E>, LogError> {
         let from = self.count_where(holds)?.saturating_sub(2);
         let to = self.len().min(from + WINDOW);
@@ -245,7 +248,6 @@ impl<'a, E: Entry> IndexView<'a, E> {
         Ok(IndexWindow { entries, is_first: from == 0, is_last: to == self.len() })
     }
 
-    /// The last entry.
     pub(crate) fn last(&self) -> Result<Option<E>, LogError> {
         self.len().checked_sub(1).map(|i| self.get(i)).transpose()
     }
@@ -260,7 +262,7 @@ mod tests {
     }
 
     #[test]
-    fn writes_append_and_cut_and_a_zero_tail_is_not_loaded() {
+    fn writes_append_and_truncate_and_loading_skips_trailing_zeros() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("x.index");
         let mut index = MemoryIndex::default();
@@ -276,7 +278,7 @@ mod tests {
     }
 
     #[test]
-    fn disk_and_memory_are_searched_alike() {
+    fn disk_and_memory_searches_agree() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("x.index");
         let mut index = MemoryIndex::default();

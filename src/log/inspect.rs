@@ -1,7 +1,7 @@
-//! Reading the files of a log offline, one entry at a time: for `dump-log`, repair and verification.
+//! Offline readers for the files of a log, one entry at a time. Used by `dump-log`, repair and verification.
 //!
-//! Nothing here writes, and nothing trusts what it reads: a torn or mangled file is told as such, with the position.
-//! Memory is bounded by the largest batch that is asked for, decompressed within the caller's limit.
+//! They never write, and never trust their input: a torn or corrupt file is reported with the position. Memory use is
+//! bounded by the largest batch that is loaded, decompressed within the caller's limit.
 
 mod indexes;
 mod segment;
@@ -16,16 +16,16 @@ use super::files::{
 };
 use logbus_model::Offset;
 
-/// What a file of a log directory is, by its name.
+/// The type of a file in a log directory, based on its name.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum FileType {
-    /// A file named by an offset: segment, index or producer snapshot, maybe with a working suffix.
+    /// A file named after an offset: a segment, index or producer snapshot, possibly with a suffix such as `.deleted`.
     Segment(Offset, FileKind),
     /// A snapshot of the metadata log, `<end offset>-<epoch>.checkpoint`: record batches.
     MetadataSnapshot,
     /// `leader-epoch-checkpoint`.
     LeaderEpochs,
-    /// `recovery-point-offset-checkpoint` and kin.
+    /// An offset checkpoint, such as `recovery-point-offset-checkpoint`.
     OffsetCheckpoint,
     /// `partition.metadata`.
     PartitionMetadata,
@@ -36,7 +36,7 @@ pub enum FileType {
 }
 
 impl FileType {
-    /// The type of a file; `None` for names that Kafka does not use.
+    /// Returns the type of a file, or `None` for a name that Kafka does not use.
     pub fn of(path: &Path) -> Option<FileType> {
         let name = path.file_name()?.to_str()?;
         if let Some((offset, kind, _)) = parse_file_name(name) {
@@ -59,7 +59,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn files_are_known_by_name() {
+    fn file_types_are_detected_by_name() {
         let of = |name: &str| FileType::of(&Path::new("/data/t-0").join(name));
         assert_eq!(of("00000000000000000042.index"), Some(FileType::Segment(Offset(42), FileKind::OffsetIndex)));
         assert_eq!(of("00000000000000000042.log.deleted"), Some(FileType::Segment(Offset(42), FileKind::Log)));

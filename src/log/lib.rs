@@ -1,8 +1,12 @@
-//! Files: one append-only log in Kafka's on-disk format. Synchronous; knows no topic, no replication, no tokio.
+//! An append-only log in Kafka's on-disk format. The crate is synchronous and independent of topics, replication and
+//! tokio.
 //!
-//! [`Log`] is the log of one partition: segments with their indexes, producer state, leader epochs. It is a plain value
-//! without a lock or a thread; the time comes in as an argument. [`files`] has the small files of a log directory,
-//! [`producers`] the rules of idempotence and transactions, [`inspect`] the readers for files that nobody writes.
+//! [`Log`] is the log of one partition: its segments, indexes, producer state and leader epochs. It has no lock and no
+//! thread, and takes the current time as an argument.
+//!
+//! - [`files`] has the small files of a log directory.
+//! - [`producers`] has the rules of idempotence and transactions.
+//! - [`inspect`] has offline readers.
 
 mod append;
 mod catch_up;

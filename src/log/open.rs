@@ -1,4 +1,4 @@
-//! Opening a log: what an unclean stop left half done is found, mended and told.
+//! Opens a log, and repairs and reports any inconsistency left by an unclean shutdown.
 
 mod listing;
 mod producers;
@@ -23,40 +23,42 @@ use super::segment::Segment;
 use logbus_model::{LeaderEpoch, Offset, TimestampMs};
 use logbus_wire::batch::BatchHeader;
 
-/// What the checkpoints of the log directory say of a log.
+/// The inputs to log recovery, mostly from the checkpoint files of the log directory.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Default)]
 pub struct RecoverySpec {
-    /// Everything below was synced, from `recovery-point-offset-checkpoint`; 0 if it does not name the log.
+    /// The offset below which everything was synced, from `recovery-point-offset-checkpoint`. 0 if the log is not
+    /// listed.
     pub recovery_point: Offset,
-    /// From `log-start-offset-checkpoint`; 0 if it does not name the log.
+    /// The offset from `log-start-offset-checkpoint`. 0 if the log is not listed.
     pub log_start_offset: Offset,
-    /// Everything below was written, its index and a producer snapshot too ([`Log::mark`]), by a process that the
-    /// system has outlived: the page cache holds it, whether it was synced or not. 0 if that is not known.
+    /// The offset of the last [`Log::checkpoint_unsynced`] since the system booted, or 0 if unknown. The data, indexes
+    /// and producer snapshot below it are in the page cache, even if they were not synced.
     pub written: Offset,
-    /// From `replication-offset-checkpoint`; 0 if it does not name the log. Says where the log ended, should nothing be left.
+    /// The offset from `replication-offset-checkpoint`, or 0 if the log is not listed. It shows where the log ended if
+    /// all segments are lost.
     pub high_watermark: Offset,
-    /// The directory was closed in order: nothing needs a check.
+    /// Whether the last shutdown was clean, in which case nothing needs to be verified.
     pub clean_shutdown: bool,
-    /// Only what a crash may have torn is cut off. Where sound batches stand behind one that is not, the log is damaged
-    /// and does not open: what stands behind was acknowledged, and may be nowhere else.
+    /// Whether to truncate only torn writes. If valid batches follow an invalid one, opening then fails, because they
+    /// were acknowledged and may have no other copy.
     pub only_torn: bool,
 }
 
 impl RecoverySpec {
-    /// Everything below needs no scan.
+    /// Returns the offset below which no scan is needed.
     fn trusted(&self) -> Offset {
         self.recovery_point.max(self.written)
     }
 }
 
-/// What opening a log did.
+/// The result of log recovery.
 #[derive(Clone, Debug, PartialEq, Eq, Default)]
 pub struct RecoveryReport {
-    /// Each thing that was found wrong and what was done about it, in words, in order. Empty if all was well.
+    /// A description of each problem found and its repair, in order. Empty if the log was healthy.
     pub notes: Vec<String>,
-    /// Bytes whose checksums were verified.
+    /// Number of bytes whose checksums were verified.
     pub scanned_bytes: u64,
-    /// Bytes cut off or dropped because no good batch stood there.
+    /// Number of bytes truncated or deleted because they held no valid batch.
     pub truncated_bytes: u64,
 }
 
@@ -67,10 +69,10 @@ impl RecoveryReport {
 }
 
 impl Log {
-    /// Opens the log in `dir`, made if it is not there. No segment file is made before the first append.
+    /// Opens the log in `dir`, creating the directory if needed. No segment file is created before the first append.
     ///
     /// # Errors
-    /// [`LogError`] if the disk fails, or something is wrong that cannot be mended from the batches.
+    /// [`LogError`] on an I/O error, or on corruption that cannot be repaired from the batches.
     pub fn open(
         dir: &Path,
         config: Arc<LogConfig>,
@@ -102,8 +104,7 @@ impl Log {
                 let is_unused = epochs.entries().is_empty()
                     && fs::metadata(dir.join(LEADER_EPOCH_FILE)).is_ok_and(|file| file.len() == 0);
                 if !is_unused {
-                    report
-                        .note(format!("leader-epoch-checkpoint was not readable ({reason}); rebuilt from the batches"));
+                    report.note(format!("leader-epoch-checkpoint is corrupt ({reason}); rebuilt it from the batches"));
                 }
                 epochs.write()?;
                 epochs
@@ -140,25 +141,25 @@ impl Log {
         log.recover_producers(listing.snapshots, recovered, now, &mut report)?;
         log.segments.iter().for_each(Segment::release);
         if !spec.clean_shutdown && log.end < spec.written && log.lost_end == Offset::ZERO {
-            // Not all is there that was said to be written, so that nothing of it is to be believed.
+            // Some data below the written offset is missing, so the written offset cannot be trusted at all.
             let claimed = spec.written;
             let spec = RecoverySpec { written: Offset::ZERO, ..spec };
             let config = Arc::clone(&log.config);
             let (log, second) = Log::open(&log.dir, config, spec, now)?;
-            report.note(format!("the log ends before {claimed}, up to which it was said to be written: scanned again"));
+            report.note(format!("the log ends below its checkpointed written offset {claimed}; scanned it again"));
             report.notes.extend(second.notes);
             report.scanned_bytes += second.scanned_bytes;
             report.truncated_bytes += second.truncated_bytes;
             return Ok((log, report));
         }
         log.marked = if spec.clean_shutdown { log.end } else { spec.trusted().min(log.end) };
-        // What had to be scanned now would have to be scanned again.
+        // Until the next checkpoint, another recovery would scan the same bytes again.
         log.unmarked = report.scanned_bytes;
         Ok((log, report))
     }
 
-    /// The log of a directory that is not there: it begins, empty, at `start`. No system call is made before the first
-    /// append, which makes the directory.
+    /// Creates an empty log at `start` whose directory does not exist yet. It makes no system call until the first
+    /// append, which creates the directory.
     pub fn unborn(dir: &Path, config: Arc<LogConfig>, start: Offset, now: TimestampMs) -> Log {
         let dir: Arc<Path> = Arc::from(dir);
         Log {
@@ -187,12 +188,12 @@ impl Log {
         }
     }
 
-    /// A log that could not be opened: empty, and closed to every write for that reason.
+    /// Creates a placeholder for a log that could not be opened. It is empty, and fenced with `cause`.
     pub fn broken(dir: &Path, config: Arc<LogConfig>, cause: &LogError, now: TimestampMs) -> Log {
         Log { fence: Some(cause.to_string().into()), ..Log::unborn(dir, config, Offset::ZERO, now) }
     }
 
-    /// Start, end and recovery point from what stands.
+    /// Derives the log start offset, log end offset and recovery point from the recovered segments.
     fn settle_offsets(
         &mut self,
         spec: RecoverySpec,
@@ -205,16 +206,13 @@ impl Log {
             None => {
                 self.end = self.emptied_at(spec, snapshots);
                 if self.end > Offset::ZERO {
-                    report.note(format!(
-                        "no segment is left: the log goes on at {}, up to which it was deleted",
-                        self.end
-                    ));
+                    report.note(format!("all segments were deleted; the log continues at offset {}", self.end));
                 }
                 is_named = self.begin_with_segment(now)?;
             }
             Some(end) if end < spec.log_start_offset => {
                 report.note(format!(
-                    "the log ends at {end}, below its log start offset {}: begun anew there, without records",
+                    "log end offset {end} is below log start offset {}; restarted the log there, without records",
                     spec.log_start_offset
                 ));
                 self.end = spec.log_start_offset;
@@ -231,12 +229,12 @@ impl Log {
         self.start = spec.log_start_offset.max(self.segments[0].base);
         self.recovery_point = if spec.clean_shutdown { self.end } else { spec.recovery_point.min(self.end) };
         if !is_named {
-            // The terms go on telling where the log ends.
+            // Keep the leader epochs, which are the only record of the log end offset.
             return Ok(());
         }
         if spec.recovery_point > self.end && self.lost_end == Offset::ZERO {
             report.note(format!(
-                "the recovery point checkpoint says {}, past the log's end {}: ignored",
+                "ignored the checkpointed recovery point {}, which is above log end offset {}",
                 spec.recovery_point, self.end
             ));
         }
@@ -248,11 +246,14 @@ impl Log {
         Ok(())
     }
 
-    /// Where a log goes on of which no segment is left. Earlier versions let the last one go without another that is named
-    /// after the end; but what stands of the first term was brought up to there then.
+    /// Returns the offset at which a log with no segments continues.
     ///
-    /// Files may say that it ended even later. Then its segments went without retention, and others may have the records: a
-    /// leader goes on behind them ([`Log::lost_end`]), a follower fetches them.
+    /// Earlier versions deleted the last segment without creating one named after the log end offset. They did advance
+    /// the start of the first leader epoch to that offset.
+    ///
+    /// Other files may show that the log ended even later. The segments were then not deleted by retention, and other
+    /// replicas may still have the records. A leader continues after them ([`Log::lost_end`]), and a follower fetches
+    /// them.
     fn emptied_at(&mut self, spec: RecoverySpec, snapshots: &BTreeSet<i64>) -> Offset {
         let start_of = |term: Option<&(LeaderEpoch, Offset)>| term.map_or(Offset::ZERO, |(_, start)| *start);
         let end = start_of(self.epochs.entries().first()).max(spec.log_start_offset);
@@ -263,7 +264,7 @@ impl Log {
         end
     }
 
-    /// Begins with an empty segment at the log's end. Whether its name is in the directory, where it is needed.
+    /// Starts an empty segment at the log end offset. Returns `false` if its file is needed but the disk is full.
     fn begin_with_segment(&mut self, now: TimestampMs) -> Result<bool, LogError> {
         let mut first = Segment::new(Arc::clone(&self.dir), self.end, 0, now);
         let named = if self.end > Offset::ZERO { first.found() } else { Ok(()) };
@@ -272,8 +273,8 @@ impl Log {
         unless_full(named).map(|()| is_named)
     }
 
-    /// Holds the newest terms against the batches with which they began, and the last batch against them: their file has no
-    /// checksum, and followers cut their logs by it.
+    /// Checks the latest leader epochs against their first batches, and the last batch against the epochs, and rebuilds
+    /// them on a mismatch. The file has no checksum, and followers truncate their logs based on it.
     fn doubt_epochs(&mut self, report: &mut RecoveryReport) -> Result<(), LogError> {
         const LOOKED_AT: usize = 8;
         let known = self.epochs.entries();
@@ -295,18 +296,18 @@ impl Log {
         note_epochs(&self.segments, &mut epochs)?;
         epochs.truncate_from_start(self.start);
         if epochs.entries() == self.epochs.entries() {
-            // Terms go back in a log that moved to a new cluster.
+            // Epochs can decrease in a log that was migrated to a new cluster.
             return Ok(());
         }
         report.note(format!(
-            "leader-epoch-checkpoint says epoch {epoch} of offset {start}, and the batches do not; rebuilt"
+            "leader-epoch-checkpoint (epoch {epoch} at offset {start}) does not match the batches; rebuilt it"
         ));
         epochs.write()?;
         self.epochs = epochs;
         Ok(())
     }
 
-    /// The header of the batch that has an offset, or the next behind it. None where it cannot be read.
+    /// Returns the header of the batch that contains `offset`, or of the next batch. `None` if it is corrupt.
     fn header_at(&self, offset: Offset) -> Result<Option<BatchHeader>, LogError> {
         match self.segments[self.segment_index(offset)].entry_of(offset) {
             Ok(entry) => Ok(entry.and_then(|entry| entry.header)),
@@ -315,10 +316,10 @@ impl Log {
         }
     }
 
-    /// Whether the batches say as well that a term begins at an offset. What cannot be read says nothing.
+    /// Returns whether the batches agree that `epoch` starts at `start`. A corrupt batch counts as agreeing.
     fn begins_at(&self, epoch: LeaderEpoch, start: Offset) -> Result<bool, LogError> {
         let from = start.max(self.start);
-        // Compaction may have taken what stood at the start, or all of the term.
+        // Compaction may have removed the first batches of the epoch, or all of them.
         let begins = |h: BatchHeader| h.leader_epoch == epoch || (h.base_offset > from && h.leader_epoch > epoch);
         if !self.header_at(from)?.is_none_or(begins) {
             return Ok(false);

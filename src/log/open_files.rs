@@ -1,6 +1,7 @@
-//! How many `.log` files are open at a time. A process may have only so many, a broker may write to more partitions than
-//! that, and its clients need some too: past the bound, the files that were not used for longest are closed, and opened
-//! anew when they are wanted.
+//! Limits the number of open `.log` files.
+//!
+//! A process has a limited number of file descriptors, a broker may write to more partitions than that, and client
+//! connections need some too. Above the limit, the least recently used files are closed and reopened on demand.
 
 use std::collections::VecDeque;
 use std::fs::File;
@@ -9,32 +10,33 @@ use std::sync::{Arc, Weak};
 
 use parking_lot::Mutex;
 
-/// The files of this process. There is one, as there is one limit.
+/// The open files of this process. It is global because the file descriptor limit is.
 pub(crate) static OPEN_FILES: OpenFiles = OpenFiles::new(usize::MAX);
 
-/// Of so many files that take the place of another, one gets a whole round; the rest go next unless they are used again. Else
-/// partitions that are written in turn, a few more than fit, would each find their file just closed.
+/// One in this many files that evict another goes to the back of the queue. The rest are evicted next unless they are
+/// used again. Otherwise, round-robin writes to slightly more partitions than fit would always find their file just
+/// closed.
 const STAYING: usize = 8;
 
-/// Bounds how many `.log` files stay open while nobody reads or writes them. There is no bound before this is called.
+/// Limits how many idle `.log` files stay open. There is no limit until this is called.
 pub fn keep_open_at_most(files: usize) {
     OPEN_FILES.bounded.lock().most = files.max(1);
 }
 
-/// The file of a segment: open while it is used, and while there is room.
+/// A segment's file handle, which is opened on use and may be evicted.
 #[derive(Debug, Default)]
 pub(crate) struct FileSlot(Arc<Mutex<Slot>>);
 
 #[derive(Debug, Default)]
 struct Slot {
     file: Option<Arc<File>>,
-    /// It was asked for again since it was opened, or since its turn to be closed last came.
+    /// Whether the file was used since it was opened or last considered for eviction.
     used: bool,
-    /// It stands in the queue of [`OpenFiles`].
+    /// Whether the slot is in the queue of [`OpenFiles`].
     queued: bool,
 }
 
-/// Files in the order in which their turn to be closed comes (the clock algorithm: one that was used gets another round).
+/// The eviction queue. It uses the clock algorithm: a file that was used gets a second chance.
 #[derive(Debug)]
 pub(crate) struct OpenFiles {
     bounded: Mutex<Bounded>,
@@ -43,13 +45,13 @@ pub(crate) struct OpenFiles {
 #[derive(Debug)]
 struct Bounded {
     most: usize,
-    /// How many files took the place of another.
+    /// Number of files that have evicted another.
     displacing: usize,
     queue: VecDeque<Weak<Mutex<Slot>>>,
 }
 
 impl FileSlot {
-    /// The file, opened now if need be.
+    /// Returns the file, opening it if necessary.
     pub(crate) fn get(&self, files: &OpenFiles, open: impl Fn() -> io::Result<File>) -> io::Result<Arc<File>> {
         let mut slot = self.0.lock();
         if let Some(file) = &slot.file {
@@ -65,7 +67,7 @@ impl FileSlot {
         Ok(file)
     }
 
-    /// Closes the file; reads that are under way keep theirs.
+    /// Closes the file. Reads in progress keep their handle.
     pub(crate) fn release(&self) {
         self.0.lock().file = None;
     }
@@ -76,8 +78,8 @@ impl OpenFiles {
         OpenFiles { bounded: Mutex::new(Bounded { most, displacing: 0, queue: VecDeque::new() }) }
     }
 
-    /// Opens a file of whatever kind. Where the process has no room for it, a part of those kept open makes some; and
-    /// another part, until there is room or nothing left to close: many a place in the queue has no open file any more.
+    /// Calls `open`, which may open any kind of file. While the process is out of file descriptors, evicts a quarter of
+    /// the queue and retries. That can take several rounds, because many queue entries are already closed.
     pub(crate) fn with_room<T>(&self, open: impl Fn() -> io::Result<T>) -> io::Result<T> {
         loop {
             match open() {
@@ -110,13 +112,13 @@ impl OpenFiles {
 
 impl Bounded {
     fn shrink_to(&mut self, most: usize) {
-        // One round takes the mark of use from each, the next one finds it closable; some may be in somebody's hands.
+        // The first round clears each `used` flag and the second can evict. Slots that are locked are skipped.
         let mut patience = 2 * self.queue.len();
         while self.queue.len() > most && patience > 0 {
             patience -= 1;
             let Some(next) = self.queue.pop_front() else { return };
             let Some(slot) = next.upgrade() else { continue };
-            // Whoever opens a file holds its slot, and may wait for this queue.
+            // A thread that opens a file holds its slot and may be waiting for this queue, so do not block.
             let Some(mut slot) = slot.try_lock() else {
                 self.queue.push_back(next);
                 continue;
@@ -150,7 +152,7 @@ mod tests {
     }
 
     #[test]
-    fn a_few_more_files_than_fit_are_mostly_found_open_when_they_are_used_in_turn() {
+    fn round_robin_over_slightly_too_many_files_rarely_reopens_them() {
         let (files, opened) = (OpenFiles::new(100), std::cell::Cell::new(0));
         let slots: Vec<FileSlot> = (0..105).map(|_| FileSlot::default()).collect();
         for slot in slots.iter().cycle().take(2100) {
@@ -160,24 +162,24 @@ mod tests {
     }
 
     #[test]
-    fn past_the_bound_the_file_that_was_not_used_is_closed() {
+    fn the_unused_file_is_closed_above_the_limit() {
         let files = OpenFiles::new(2);
         let slots: [FileSlot; 4] = Default::default();
         slots[0].get(&files, open).unwrap();
         slots[1].get(&files, open).unwrap();
         slots[2].get(&files, open).unwrap();
-        assert_eq!(are_open(&slots), [false, true, true, false], "nobody came back to one of them: the oldest goes");
+        assert_eq!(are_open(&slots), [false, true, true, false], "no file was reused, so the oldest is closed");
         slots[1].get(&files, open).unwrap();
         slots[3].get(&files, open).unwrap();
         assert_eq!(are_open(&slots), [false, true, false, true]);
-        // One that was closed is opened again, and counts once.
+        // A closed file is reopened, and counts only once.
         slots[0].get(&files, open).unwrap();
         assert_eq!(are_open(&slots).into_iter().filter(|open| *open).count(), 2);
         assert_eq!(files.bounded.lock().queue.len(), 2);
     }
 
     #[test]
-    fn what_was_released_or_dropped_takes_no_room() {
+    fn released_and_dropped_files_do_not_count() {
         let files = OpenFiles::new(2);
         let slots: [FileSlot; 3] = Default::default();
         FileSlot::default().get(&files, open).unwrap();
@@ -189,7 +191,7 @@ mod tests {
     }
 
     #[test]
-    fn a_process_without_room_closes_files_and_tries_again() {
+    fn closes_files_and_retries_when_out_of_descriptors() {
         let files = OpenFiles::new(100);
         let slots: [FileSlot; 8] = Default::default();
         slots.iter().for_each(|slot| drop(slot.get(&files, open).unwrap()));
@@ -200,7 +202,7 @@ mod tests {
         };
         FileSlot::default().get(&files, refused_once).unwrap();
         assert_eq!(are_open(&slots).into_iter().filter(|open| *open).count(), 6);
-        // Places whose files were given back before make no room: the next part must go too.
+        // Evicting slots that were already released frees nothing, so more must be evicted.
         slots.iter().for_each(FileSlot::release);
         let newer: [FileSlot; 4] = Default::default();
         newer.iter().for_each(|slot| drop(slot.get(&files, open).unwrap()));

@@ -1,5 +1,5 @@
-//! The pages of segment files that the kernel keeps: which were written since they were last told of, and how to let
-//! go of them. Who bounds the page cache decides elsewhere; here is only what a file can be asked.
+//! Tracks newly written ranges of segment files and evicts them from the page cache. The policy that limits page cache
+//! use is elsewhere.
 
 use std::fs::File;
 use std::num::NonZeroU64;
@@ -13,12 +13,13 @@ use super::files::FileKind;
 use super::handle::Log;
 use super::read::FileSlice;
 
-/// The kernel keeps what is written at once in folios of up to this (`MAX_PAGECACHE_ORDER`), and lets go of whole ones only.
+/// The largest folio that the kernel uses for a write (`MAX_PAGECACHE_ORDER`). It only evicts whole folios.
 const LARGEST_FOLIO: u64 = 2 << 20;
 
-/// A range of a segment file whose pages are, or were, in the page cache. Not a whole number of batches.
+/// A range of a segment file whose pages are, or were, in the page cache. It is not aligned to batches.
 ///
-/// It does not keep the file open: a deleted segment's space must come free, and a log at rest has no file handles.
+/// It does not keep the file open, because a deleted segment's space must be freed and an idle log holds no file
+/// handles.
 #[derive(Clone, Debug)]
 pub struct CachedRange {
     file: Weak<File>,
@@ -28,25 +29,25 @@ pub struct CachedRange {
 }
 
 impl CachedRange {
-    /// Bytes.
+    /// Returns the length in bytes.
     pub const fn len(&self) -> u64 {
         self.len
     }
 
-    /// Whether there is nothing in it.
+    /// Returns whether the range is empty.
     pub const fn is_empty(&self) -> bool {
         self.len == 0
     }
 
-    /// Lets go of the pages that stand on the disk, and begins to write out the others: asked again after that, it lets
-    /// go of those too. Whether any are left cannot be asked: a read that must not wait brings pages in as well.
+    /// Evicts the clean pages and starts writeback of the dirty ones, which a later call can then evict. There is no
+    /// way to check whether any remain, because even a non-blocking read loads pages.
     ///
-    /// Ranges of a file are let go of in their order: what one shares a folio with stays until the next goes.
+    /// Release the ranges of a file in order. A folio that two ranges share stays until the later range is released.
     pub fn release(&self) {
         let from = self.position.saturating_sub(LARGEST_FOLIO);
         let Some(file) = self.file() else { return };
         let len = NonZeroU64::new(self.position - from + self.len);
-        // Advice: a file system that takes none keeps its pages.
+        // This is only advice. A file system that ignores it keeps its pages.
         let _ = rustix::fs::fadvise(&*file, from, len, Advice::DontNeed);
     }
 
@@ -62,7 +63,7 @@ impl From<&FileSlice> for CachedRange {
 }
 
 impl Log {
-    /// What was appended since the last call, once that is `least` bytes or more.
+    /// Returns the ranges appended since the last call, once they total at least `min_bytes`.
     ///
     /// # Errors
     /// [`LogError`] if a file cannot be opened.
@@ -72,7 +73,7 @@ impl Log {
         }
         self.untold = 0;
         let mut ranges = Vec::new();
-        // Segments that were rolled meanwhile have a rest.
+        // Segments that were rolled since the last call have an unreported tail.
         for segment in self.segments.iter_mut().rev() {
             if segment.told >= segment.size {
                 break;

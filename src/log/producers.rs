@@ -1,7 +1,8 @@
-//! What a log remembers of its producers (KIP-98, KIP-360): the last five batches of each, and open transactions.
+//! The producer state of a log (KIP-98, KIP-360): the last five batches of each producer, and open transactions.
 //!
-//! A pure machine: [`ProducerStates::judge`] says what may be appended, [`ProducerStates::apply`] records what was.
-//! The state is rebuilt from a snapshot and the headers of the batches after it.
+//! It is a pure state machine. [`ProducerStates::validate`] decides whether a batch may be appended, and
+//! [`ProducerStates::apply`] records an appended batch. The state is rebuilt from a snapshot and the headers of later
+//! batches.
 
 mod entry;
 mod snapshot;
@@ -14,19 +15,19 @@ pub use snapshot::{SnapshotEntry, SnapshotError, parse_snapshot, render_snapshot
 use logbus_model::{Offset, ProducerEpoch, ProducerId, Sequence, TimestampMs};
 use logbus_wire::batch::{BatchHeader, EndTxnMarker};
 
-/// Who appends: decides which rules hold (`AppendOrigin`).
+/// The origin of an append, which determines the validation rules (`AppendOrigin`).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Default)]
 pub enum AppendOrigin {
-    /// A producer: every rule.
+    /// A producer. All rules apply.
     #[default]
     Client,
-    /// A coordinator on its own partition, or a transaction marker: epochs only.
+    /// A coordinator writing to its own partition, or a transaction marker. Only epochs are validated.
     Coordinator,
-    /// A leader's log, or our own at start: it was judged before, so nothing is refused.
+    /// The leader's log, or the local log during recovery. It was validated before, so nothing is rejected.
     Replication,
 }
 
-/// A correct "no" to an append.
+/// The reason why an append fails producer validation.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ProducerRefusal {
     /// OUT_OF_ORDER_SEQUENCE_NUMBER.
@@ -34,13 +35,13 @@ pub enum ProducerRefusal {
     OutOfOrderSequence {
         /// The producer.
         producer_id: ProducerId,
-        /// The next sequence in line; `None` if only 0 would have done.
+        /// The expected sequence, or `None` if only 0 was acceptable.
         expected: Option<Sequence>,
         /// The batch's first sequence.
         got: Sequence,
     },
     /// INVALID_PRODUCER_EPOCH.
-    #[error("producer {producer_id} sent epoch {}, the log has seen epoch {}", .got.0, .current.0)]
+    #[error("producer {producer_id} sent epoch {}, but its current epoch is {}", .got.0, .current.0)]
     InvalidProducerEpoch {
         /// The producer.
         producer_id: ProducerId,
@@ -50,62 +51,70 @@ pub enum ProducerRefusal {
         got: ProducerEpoch,
     },
     /// TRANSACTION_COORDINATOR_FENCED.
-    #[error("a marker for producer {producer_id} bears coordinator epoch {got}, the log has seen {current}")]
+    #[error(
+        "the marker for producer {producer_id} has coordinator epoch {got}, but the current coordinator epoch is \
+         {current}"
+    )]
     CoordinatorFenced {
         /// The producer.
         producer_id: ProducerId,
         /// The coordinator epoch in the log.
         current: i32,
-        /// The marker's.
+        /// The marker's coordinator epoch.
         got: i32,
     },
     /// INVALID_TXN_STATE.
-    #[error("producer {producer_id} wrote outside its transaction, which is open since offset {open_since}")]
+    #[error(
+        "producer {producer_id} sent a non-transactional batch during its transaction, which started at offset \
+         {open_since}"
+    )]
     InvalidTxnState {
         /// The producer.
         producer_id: ProducerId,
-        /// Where its open transaction began.
+        /// First offset of its open transaction.
         open_since: Offset,
     },
 }
 
-/// What to do with a batch.
+/// The result of validating a batch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Judgement {
-    /// Append it.
+    /// The batch may be appended.
     Append,
-    /// It stands in the log already: answer with where.
+    /// The batch is already in the log. Respond with its original offsets.
     Duplicate(BatchMeta),
 }
 
-/// Rules of one append beyond its origin.
+/// The validation rules for one append.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Default)]
 pub struct ProducerRules {
-    /// Who appends.
+    /// The origin of the append.
     pub origin: AppendOrigin,
-    /// The producer bumps its epoch with each transaction (TV2, KIP-890): then a producer without state must begin
-    /// at sequence 0, and a marker's epoch must be above the one in the log.
+    /// Whether the producer bumps its epoch with each transaction (TV2, KIP-890). If so, a producer without state must
+    /// start at sequence 0, and a marker's epoch must be above the current one.
     pub transaction_v2: bool,
 }
 
 /// A transaction that a marker ended.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct CompletedTxn {
-    /// Its producer.
+    /// The producer ID.
     pub producer_id: ProducerId,
-    /// Its first batch.
+    /// Offset of its first batch.
     pub first_offset: Offset,
-    /// Its marker.
+    /// Offset of its marker.
     pub last_offset: Offset,
-    /// Aborted, not committed.
+    /// Whether it was aborted.
     pub aborted: bool,
 }
 
-/// Judges the sequence that a producer begins with in a log that ends at `end`. Where no record ever stood nothing can have
-/// been deleted: what came before is still on its way, and would be refused for good behind this (KAFKA-15591).
+/// Validates a producer's first sequence in a log whose end offset is `end`.
+///
+/// If the log has never had a record, nothing can have been deleted. A sequence above 0 then means that earlier batches
+/// are still in flight, and accepting this one would reject them permanently (KAFKA-15591).
 ///
 /// # Errors
-/// [`ProducerRefusal::OutOfOrderSequence`], after which clients send both again in order.
+/// [`ProducerRefusal::OutOfOrderSequence`], after which the client resends the batches in order.
 pub fn judge_beginning(batch: &BatchHeader, end: Offset, origin: AppendOrigin) -> Result<(), ProducerRefusal> {
     let is_late = end == Offset::ZERO && batch.has_producer_id() && batch.base_sequence.0 > 0;
     if origin == AppendOrigin::Client && is_late {
@@ -115,38 +124,38 @@ pub fn judge_beginning(batch: &BatchHeader, end: Offset, origin: AppendOrigin) -
     Ok(())
 }
 
-/// The producers of one log. Empty, it holds no memory of its own.
+/// The producer state of one log. It allocates nothing while empty.
 #[derive(Clone, Debug, Default)]
 pub struct ProducerStates {
     producers: HashMap<i64, ProducerEntry>,
     /// First offset of every open transaction, with its producer.
     ongoing: BTreeMap<i64, i64>,
-    /// First and last offset of ended transactions whose marker may lie above the high watermark.
+    /// First and last offset of completed transactions whose marker may be above the high watermark.
     unreplicated: BTreeMap<i64, i64>,
 }
 
 impl ProducerStates {
-    /// Number of producers remembered.
+    /// Returns the number of producers.
     pub fn len(&self) -> usize {
         self.producers.len()
     }
 
-    /// Whether none is remembered.
+    /// Returns whether there are no producers.
     pub fn is_empty(&self) -> bool {
         self.producers.is_empty()
     }
 
-    /// The state of one producer.
+    /// Returns the state of one producer.
     pub fn get(&self, producer_id: ProducerId) -> Option<&ProducerEntry> {
         self.producers.get(&producer_id.0)
     }
 
-    /// Every producer, in no order (DescribeProducers).
+    /// Returns every producer, in no particular order (DescribeProducers).
     pub fn iter(&self) -> impl Iterator<Item = (ProducerId, &ProducerEntry)> {
         self.producers.iter().map(|(id, entry)| (ProducerId(*id), entry))
     }
 
-    /// Judges a data batch, before offsets are assigned.
+    /// Validates a data batch, before offsets are assigned.
     ///
     /// # Errors
     /// [`ProducerRefusal`] with the rule that the batch breaks.
@@ -159,7 +168,7 @@ impl ProducerStates {
             |expected| ProducerRefusal::OutOfOrderSequence { producer_id, expected, got: batch.base_sequence };
         let Some(entry) = self.producers.get(&producer_id.0) else {
             let strict = rules.origin == AppendOrigin::Client && rules.transaction_v2 && batch.is_transactional();
-            // State may be gone by retention, so any first sequence is good, unless the protocol excludes that.
+            // Retention may have removed the state, so any first sequence is accepted unless the protocol forbids it.
             return if strict && batch.base_sequence.0 != 0 { Err(out_of_order(None)) } else { Ok(Judgement::Append) };
         };
         if rules.origin == AppendOrigin::Client
@@ -186,7 +195,7 @@ impl ProducerStates {
         }
     }
 
-    /// Judges a transaction marker.
+    /// Validates a transaction marker.
     ///
     /// # Errors
     /// [`ProducerRefusal`] if its producer or its coordinator is fenced.
@@ -201,8 +210,8 @@ impl ProducerStates {
             return Ok(());
         }
         let (producer_id, current, got) = (batch.producer_id, entry.epoch, batch.producer_epoch);
-        // TV2 raises the epoch with the marker, so an equal one is old, unless the marker is written once more after
-        // its transaction ended, or no higher epoch exists (KIP-1228).
+        // TV2 bumps the epoch with the marker, so an equal epoch is stale. The exceptions are a marker that is retried
+        // after its transaction ended, and an epoch that is already the maximum (KIP-1228).
         let again = entry.txn_first_offset.is_none() || got.0 == i16::MAX;
         if got.0 < current.0 || (rules.transaction_v2 && got.0 == current.0 && !again) {
             return Err(ProducerRefusal::InvalidProducerEpoch { producer_id, current, got });
@@ -214,7 +223,7 @@ impl ProducerStates {
         Ok(())
     }
 
-    /// Records an appended data batch, offsets assigned.
+    /// Records an appended data batch, whose offsets are assigned.
     pub fn apply(&mut self, batch: &BatchHeader) {
         if !batch.has_producer_id() || batch.is_control() {
             return;
@@ -233,7 +242,8 @@ impl ProducerStates {
         }
     }
 
-    /// Takes over the windows of producers whose last batch is the same in `before`: a snapshot has only the last.
+    /// Copies the batch windows from `before` for producers whose last batch matches. A snapshot stores only the last
+    /// batch.
     pub(super) fn refill(&mut self, before: &ProducerStates) {
         for (id, entry) in &mut self.producers {
             if let Some(found) = before.producers.get(id) {
@@ -242,7 +252,7 @@ impl ProducerStates {
         }
     }
 
-    /// Records an appended marker. The transaction that it ends, if it had data here, stays unstable until
+    /// Records an appended marker. If its transaction had data in this log, it stays unstable until
     /// [`ProducerStates::complete`].
     pub fn apply_marker(&mut self, batch: &BatchHeader, marker: EndTxnMarker) -> Option<CompletedTxn> {
         let entry = self.producers.entry(batch.producer_id.0).or_default();
@@ -258,40 +268,40 @@ impl ProducerStates {
         })
     }
 
-    /// The last stable offset that a transaction leaves behind: where the next open one begins, or past its marker.
-    /// This is what the transaction index stores.
+    /// Returns the last stable offset after a transaction ends: the start of the next open one, or the offset after its
+    /// marker. The transaction index stores this value.
     pub fn stable_offset_after(&self, txn: &CompletedTxn) -> Offset {
         let other = self.ongoing.iter().find(|&(_, &id)| id != txn.producer_id.0);
         other.map_or(txn.last_offset.next(), |(&first, _)| Offset(first))
     }
 
-    /// Moves an ended transaction to those that wait for the high watermark to pass their marker.
+    /// Completes a transaction. It stays unstable until the high watermark passes its marker.
     pub fn complete(&mut self, txn: &CompletedTxn) {
         self.ongoing.remove(&txn.first_offset.0);
         self.unreplicated.insert(txn.first_offset.0, txn.last_offset.0);
     }
 
-    /// The first offset that read_committed must not pass: of the oldest transaction that is open, or whose
-    /// marker is not below the high watermark.
+    /// Returns the limit for `read_committed` consumers: the first offset of the oldest transaction that is open, or
+    /// whose marker is not below the high watermark.
     pub fn first_unstable_offset(&self, high_watermark: Offset) -> Option<Offset> {
         let ended = self.unreplicated.iter().find(|&(_, &last)| last >= high_watermark.0).map(|(&first, _)| first);
         let open = self.ongoing.first_key_value().map(|(&first, _)| first);
         ended.into_iter().chain(open).min().map(Offset)
     }
 
-    /// Forgets ended transactions whose markers are below the high watermark.
+    /// Drops the completed transactions whose markers are below the high watermark.
     pub fn on_high_watermark(&mut self, high_watermark: Offset) {
         if !self.unreplicated.is_empty() {
             self.unreplicated.retain(|_, last| *last >= high_watermark.0);
         }
     }
 
-    /// Forgets what lies below a new log start offset.
+    /// Drops the completed transactions below a new log start offset.
     pub fn on_log_start(&mut self, log_start: Offset) {
         self.unreplicated.retain(|_, last| *last >= log_start.0);
     }
 
-    /// Forgets producers without an open transaction that were idle for `expiration_ms`. Returns how many.
+    /// Removes producers that have no open transaction and were idle for `expiration_ms`. Returns how many.
     pub fn expire(&mut self, now: TimestampMs, expiration_ms: i64) -> usize {
         let before = self.producers.len();
         self.producers.retain(|_, entry| !entry.is_expired(now, expiration_ms));
@@ -301,17 +311,17 @@ impl ProducerStates {
         before - self.producers.len()
     }
 
-    /// The content of a snapshot file.
+    /// Returns the content of a snapshot file.
     pub fn snapshot(&self) -> Vec<u8> {
         let mut entries: Vec<SnapshotEntry> = self.iter().map(|(id, entry)| SnapshotEntry::new(id, entry)).collect();
         entries.sort_by_key(|entry| entry.producer_id);
         render_snapshot(&entries)
     }
 
-    /// The state that a snapshot file holds, without what has expired.
+    /// Loads the state from a snapshot file, skipping expired producers.
     ///
     /// # Errors
-    /// [`SnapshotError`] if the file is damaged.
+    /// [`SnapshotError`] if the file is corrupt.
     pub fn from_snapshot(bytes: &[u8], now: TimestampMs, expiration_ms: i64) -> Result<ProducerStates, SnapshotError> {
         let mut states = ProducerStates::default();
         for stored in parse_snapshot(bytes)? {

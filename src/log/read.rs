@@ -1,4 +1,4 @@
-//! Reading: which bytes of which file answer a fetch. Nothing is copied.
+//! The read path: finds the file range that serves a fetch, without copying it.
 
 use std::fs::File;
 use std::sync::Arc;
@@ -13,36 +13,36 @@ use super::txn_index::{AbortedTxn, read_txn_index};
 use super::verify::{CHECKED_AT_ONCE, Unchecked};
 use logbus_model::Offset;
 
-/// Whole batches in a file. The file stays readable while this lives, whatever happens to the segment.
+/// A range of whole batches in a file. The file stays readable while the slice exists, even if the segment is deleted.
 #[derive(Clone, Debug)]
 pub struct FileSlice {
     /// The `.log` file.
     pub file: Arc<File>,
-    /// Position of the first batch: the one that holds the offset asked for, or the next there is.
+    /// Position of the first batch, which contains the requested offset or is the next one after it.
     pub position: u64,
-    /// Bytes; a whole number of batches.
+    /// Length in bytes. The slice ends at a batch boundary.
     pub len: usize,
     /// Base offset of the segment.
     pub segment_base: Offset,
-    /// Written by this process not long ago: in the page cache, as sure as can be without asking.
+    /// Whether this process wrote it recently, so that it is almost certainly in the page cache.
     pub hot: bool,
-    /// Every record in the slice lies below: the bound for [`Log::aborted_transactions`].
+    /// An offset above every record in the slice: the bound for [`Log::aborted_transactions`].
     pub upper_bound: Offset,
-    /// Set where nobody knows yet whether it is what was written ([`FileSlice::check`]).
+    /// Set if the batches have not been verified yet ([`FileSlice::check`]).
     pub unchecked: Option<Unchecked>,
 }
 
-/// What was appended counts as being in the page cache while no more than this was appended after it.
+/// Appended data is assumed to be in the page cache until this many more bytes have been appended.
 const HOT_BYTES: u64 = 64 * 1024 * 1024;
 
 impl Log {
-    /// Finds the batches from `offset` on, below `max_offset` (the high watermark, last stable offset or log end).
+    /// Finds the batches from `offset` up to `max_offset` (the high watermark, last stable offset or log end offset).
     ///
-    /// Whole batches of at most `max_bytes`; if `at_least_one_batch`, the first is given whatever its size.
-    /// `None` if nothing is there to read yet, or `max_bytes` is less than the first batch.
+    /// Returns whole batches of at most `max_bytes` in total. With `at_least_one_batch`, the first batch is returned
+    /// regardless of its size. Returns `None` if there is nothing to read yet, or if the first batch does not fit.
     ///
     /// # Errors
-    /// [`ReadError::OutOfRange`] outside log start and log end; [`ReadError::Log`] for faults.
+    /// [`ReadError::OutOfRange`] if `offset` is outside the log, or [`ReadError::Log`] on a storage error.
     pub fn read(
         &self,
         offset: Offset,
@@ -53,7 +53,7 @@ impl Log {
         self.read_from(Source::Disk, offset, max_bytes, max_offset, at_least_one_batch)
     }
 
-    /// The same for who may not want to wait for the disk while the batches are looked up.
+    /// Like [`Log::read`], for a caller that may not want to block on the disk during the lookup.
     pub fn read_from(
         &self,
         source: Source,
@@ -71,7 +71,7 @@ impl Log {
         }
         let first = self.segment_index(offset);
         for (i, segment) in self.segments.iter().enumerate().skip(first) {
-            // Compaction may have emptied the end of a segment: then the next one has the offset.
+            // If compaction emptied the end of a segment, the read continues in the next one.
             let Some(from) = segment.position_of(offset, source)? else { continue };
             let next_base = self.segments.get(i + 1).map(|next| next.base);
             let is_known = !segment.unchecked.contains(&from);
@@ -93,7 +93,7 @@ impl Log {
         Ok(None)
     }
 
-    /// The transactions that were aborted and have records in `[from, to)`, by first offset.
+    /// Returns the aborted transactions that have records in `[from, to)`, sorted by first offset.
     ///
     /// # Errors
     /// [`LogError`] if an index cannot be read.
@@ -107,7 +107,7 @@ impl Log {
                 if txn.overlaps(from, to) {
                     found.push(txn);
                 }
-                // No transaction that began below `to` can have its marker further on.
+                // No transaction that began below `to` can have a later marker.
                 if txn.last_stable_offset >= to {
                     found.sort_by_key(|txn: &AbortedTxn| txn.first_offset);
                     return Ok(found);
@@ -118,7 +118,7 @@ impl Log {
         Ok(found)
     }
 
-    /// Whether what stands in a segment from `position` on was written since the log was opened, and lately.
+    /// Returns whether the data from `position` on was written recently, and after the log was opened.
     fn is_hot(&self, segment: usize, position: u64) -> bool {
         let [segment, later @ ..] = &self.segments[segment..] else { return false };
         let mut newer = segment.size.saturating_sub(position);
@@ -130,13 +130,13 @@ impl Log {
         }
     }
 
-    /// Index of the segment whose range holds `offset`.
+    /// Returns the index of the segment whose range contains `offset`.
     pub(super) fn segment_index(&self, offset: Offset) -> usize {
         self.segments.partition_point(|segment| segment.base <= offset).saturating_sub(1)
     }
 }
 
-/// What a read asks of a segment.
+/// The parameters of a read from one segment.
 #[derive(Clone, Copy)]
 struct Wanted {
     source: Source,
@@ -154,7 +154,7 @@ fn slice(
 ) -> Result<Option<FileSlice>, LogError> {
     let Wanted { source, max_bytes, max_offset, .. } = wanted;
     let bound = next_base.unwrap_or(log_end);
-    // Where the segment may be read up to: its end, or the batch that reaches the bound.
+    // Read up to the end of the segment, or up to the batch that contains `max_offset`.
     let limit = if max_offset >= bound {
         segment.size
     } else {
@@ -186,7 +186,7 @@ fn slice(
     }))
 }
 
-/// The end of the last batch that fits, walking headers: the way for less than an index interval.
+/// Finds the end of the last batch that fits by scanning headers. Used when the index has no entry in range.
 fn walk(
     segment: &Segment,
     file: &File,

@@ -1,5 +1,5 @@
-//! The indexes of a log held against its batches, and made anew, while no broker has it open. The `.log` files are read
-//! only: what a crash tore is the broker's to cut.
+//! Verifies the indexes of a log against its batches and rebuilds them, while no broker has the log open. The `.log`
+//! files are never modified: truncating a torn write is left to the broker.
 
 use std::fs::{self, File};
 use std::path::{Path, PathBuf};
@@ -15,39 +15,40 @@ use super::producers::ProducerStates;
 use super::scan::{LogEntry, SCAN_CHUNK, Scanner, Step, read_entry};
 use super::segment::Segment;
 use super::txn_index::{ABORTED_TXN_LEN, AbortedTxn};
+use logbus_model::plural;
 use logbus_model::{Offset, TimestampMs};
 
-/// How an index file stands beside its log.
+/// The result of verifying an index file.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum IndexState {
-    /// Every entry is true, and they are as many as there should be.
+    /// Every entry is correct, and there are enough of them.
     Good,
-    /// The file is not there, and should be.
+    /// The file is required but does not exist.
     Missing,
-    /// True as far as it goes: it has less than half of the entries.
+    /// The entries are correct, but more than half of them are missing.
     Sparse,
-    /// What is wrong with it.
+    /// The index is invalid, for this reason.
     Wrong(String),
 }
 
 /// One index of a segment.
 #[derive(Clone, Debug)]
 pub struct IndexReport {
-    /// Which one.
+    /// The kind of index.
     pub kind: FileKind,
-    /// Its file.
+    /// The index file.
     pub path: PathBuf,
-    /// Entries that it has.
+    /// Number of entries in the file.
     pub found: usize,
-    /// Entries that it has once it is made anew.
+    /// Number of entries in the rebuilt index.
     pub made: usize,
-    /// How it stands.
+    /// The result of the verification.
     pub state: IndexState,
     content: Vec<u8>,
 }
 
 impl IndexReport {
-    /// Puts the index that was made from the batches in the file's place.
+    /// Replaces the file with the index rebuilt from the batches.
     pub fn write(&self) -> Result<(), LogError> {
         write_atomically(&self.path, &self.content)
     }
@@ -58,19 +59,19 @@ impl IndexReport {
 pub struct SegmentIndexes {
     /// The segment's base offset.
     pub base: Offset,
-    /// Bytes of its log.
+    /// Size of its `.log` file.
     pub bytes: u64,
-    /// Where its batches end before its file does, and why: its indexes end there too.
+    /// The position of the first invalid batch and the reason, if any. The indexes end there too.
     pub torn: Option<(u64, String)>,
     /// Offset, time and transaction index.
     pub indexes: [IndexReport; 3],
 }
 
-/// Walks the log in `dir` from its first batch, and holds each index against it. `interval` is `index.interval.bytes`;
-/// `progress` hears how many bytes were read in all.
+/// Scans the whole log in `dir` and verifies each index. `interval` is `index.interval.bytes`. `progress` receives the
+/// total number of bytes read.
 ///
 /// # Errors
-/// [`LogError`] when a file cannot be read.
+/// [`LogError`] if a file cannot be read.
 pub fn check_indexes(
     dir: &Path,
     interval: u32,
@@ -83,7 +84,7 @@ pub fn check_indexes(
         .collect();
     bases.sort_unstable();
     let shared: Arc<Path> = Arc::from(dir);
-    // Transactions may be open where the log begins, if only its end was kept.
+    // If older segments were deleted, transactions may already be open at the start of the log.
     let mut producers = bases.first().map_or(ProducerStates::default(), |&base| producers_before(dir, base));
     let mut before = 0;
     let mut found = Vec::with_capacity(bases.len());
@@ -132,11 +133,11 @@ fn check_segment(
         };
         let is_early = entry.last_offset < expected || (entry.header.is_some() && entry.base_offset < expected);
         if is_early || !segment.can_hold(entry.last_offset) {
-            torn = Some((at, format!("offset {} after {}", entry.base_offset, expected + -1)));
+            torn = Some((at, format!("unexpected offset {} after {}", entry.base_offset, expected + -1)));
             break;
         }
         if !scanner.checksum_matches(&entry)? {
-            torn = Some((at, "its checksum does not match".to_owned()));
+            torn = Some((at, "CRC mismatch".to_owned()));
             break;
         }
         progress(at);
@@ -159,7 +160,7 @@ fn check_segment(
     })
 }
 
-/// Takes a batch into the state of the producers; gives the transaction that it aborts.
+/// Applies a batch to the producer state. Returns the transaction that it aborts, if any.
 fn end_of_transaction(
     file: &File,
     path: &Path,
@@ -191,7 +192,7 @@ fn transactions(path: PathBuf, aborted: &[AbortedTxn]) -> Result<IndexReport, Lo
         None if content.is_empty() => IndexState::Good,
         None => IndexState::Missing,
         Some(bytes) if *bytes == content => IndexState::Good,
-        Some(_) => IndexState::Wrong("it does not name the transactions that the log has aborted".to_owned()),
+        Some(_) => IndexState::Wrong("it does not match the aborted transactions in the log".to_owned()),
     };
     let found = there.map_or(0, |bytes| bytes.len() / ABORTED_TXN_LEN);
     Ok(IndexReport { kind: FileKind::TxnIndex, path, found, made: aborted.len(), state, content })
@@ -205,11 +206,11 @@ fn read_if_there(path: &Path) -> Result<Option<Vec<u8>>, LogError> {
     }
 }
 
-/// An entry that a batch proves true or false.
+/// An index entry that can be verified against a batch.
 trait Claim: Entry + std::fmt::Debug {
-    /// Whether the entry speaks of a batch before this one, so that none is left to prove it.
+    /// Returns whether the entry refers to an earlier batch, so that no later batch can match it.
     fn is_behind(self, entry: &LogEntry, base: Offset) -> bool;
-    /// Whether it speaks of this batch.
+    /// Returns whether the entry refers to this batch.
     fn names(self, entry: &LogEntry, base: Offset) -> bool;
 }
 
@@ -229,13 +230,13 @@ impl Claim for TimeEntry {
     }
 
     fn names(self, entry: &LogEntry, base: Offset) -> bool {
-        // Of an old message in a wrapper the time stands inside.
+        // In a legacy wrapper message, the timestamps are in the inner messages.
         let same_time = entry.header.is_none() || entry.max_timestamp.0 == self.timestamp;
         base + i64::from(self.offset) == entry.last_offset && same_time
     }
 }
 
-/// What an index file says, proven entry by entry as the batches go by.
+/// Verifies the entries of an index file as the batches are scanned.
 struct Claims<E> {
     path: PathBuf,
     is_there: bool,
@@ -251,17 +252,17 @@ impl<E: Claim> Claims<E> {
         let mut entries: Vec<E> = Vec::new();
         let mut wrong = None;
         for (at, chunk) in bytes.chunks(E::LEN).enumerate() {
-            // A broker that died leaves the zeros of a preallocated file.
+            // After a crash, a preallocated file ends in zeros.
             if at > 0 && bytes[at * E::LEN..].iter().all(|&byte| byte == 0) {
                 break;
             }
             if chunk.len() < E::LEN {
-                wrong = Some(format!("{} bytes after the last whole entry", chunk.len()));
+                wrong = Some(format!("{} after the last complete entry", plural(chunk.len(), "byte")));
                 break;
             }
             let entry = E::decode(chunk);
             if entries.last().is_some_and(|&last| !entry.follows(last)) {
-                wrong = Some(format!("entry {at} does not follow the one before it"));
+                wrong = Some(format!("entry {at} is out of order"));
                 break;
             }
             entries.push(entry);
@@ -279,7 +280,7 @@ impl<E: Claim> Claims<E> {
                 self.proven += 1;
             } else if claim.is_behind(entry, base) {
                 let at = self.proven;
-                self.wrong.get_or_insert_with(|| format!("entry {at} names no batch"));
+                self.wrong.get_or_insert_with(|| format!("entry {at} does not match any batch"));
                 self.proven += 1;
             } else {
                 return;
@@ -291,7 +292,7 @@ impl<E: Claim> Claims<E> {
         let (found, made) = (self.entries.len(), content.len() / E::LEN);
         if self.proven < found {
             let at = self.proven;
-            self.wrong.get_or_insert_with(|| format!("entry {at} names no batch"));
+            self.wrong.get_or_insert_with(|| format!("entry {at} does not match any batch"));
         }
         let state = match self.wrong {
             Some(wrong) => IndexState::Wrong(wrong),

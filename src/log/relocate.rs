@@ -1,4 +1,4 @@
-//! A log that takes another's place: the last step of a move between log directories (KIP-113).
+//! Replaces a log with its future log, which is the last step of a move between log directories (KIP-113).
 
 use std::fs;
 use std::path::Path;
@@ -8,30 +8,30 @@ use super::error::{IoContext, LogError};
 use super::handle::Log;
 
 impl Log {
-    /// How often records were cut off the end. A reader that let go of the log meanwhile may have read over a cut if
-    /// the number changed.
+    /// Returns the number of truncations so far. A reader that released the log's lock can compare it to detect a
+    /// truncation during its read.
     pub const fn cuts(&self) -> u64 {
         self.cuts
     }
 
-    /// Whether the log's directory is there: one that never held a record may have none.
+    /// Returns whether the log's directory exists. A log that never had a record may not have one.
     pub const fn has_dir(&self) -> bool {
         self.has_dir
     }
 
-    /// Takes over what `other` remembers of producers. A log that was copied batch by batch knows those alone whose
-    /// batches are still there; the one that it was copied from remembers more.
+    /// Copies the producer state from `other`. A log that was copied batch by batch only knows the producers whose
+    /// batches remain, while its source may know more.
     ///
-    /// Both must hold the same records.
+    /// Both logs must have the same records.
     pub fn take_producers_of(&mut self, other: &Log) {
         debug_assert_eq!(self.end, other.end);
         self.producers.clone_from(&other.producers);
     }
 
-    /// Renames the directory; open files stay open. The caller syncs the directory above.
+    /// Renames the directory. Open files stay open. The caller must sync the parent directory.
     ///
     /// # Errors
-    /// [`LogError::Io`]: the directory has its old name then.
+    /// [`LogError::Io`]. The directory keeps its old name.
     pub fn rename_to(&mut self, to: &Path) -> Result<(), LogError> {
         self.ensure_dir()?;
         fs::rename(&self.dir, to).at("rename", &self.dir)?;

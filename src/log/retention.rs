@@ -1,4 +1,4 @@
-//! Which segments go, why, and when their files do.
+//! Retention: selects segments to delete and removes their files.
 
 use super::error::LogError;
 use super::handle::Log;
@@ -6,21 +6,21 @@ use super::open::remove_all;
 use super::segment::Segment;
 use logbus_model::{Offset, TimestampMs};
 
-/// Why a segment was deleted.
+/// The reason why a segment was deleted.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum DeleteReason {
-    /// All its records lie below the log start offset.
+    /// All its records are below the log start offset.
     LogStart,
     /// `retention.bytes`.
     Size,
     /// `retention.ms`.
     Time,
-    /// The disk is fuller than the broker may fill it.
+    /// Disk usage is above the broker's limit.
     DiskUsage,
 }
 
 impl DeleteReason {
-    /// The reason in words, for one line in the broker's log.
+    /// Returns the reason as text for the broker's log.
     pub const fn describe(self) -> &'static str {
         match self {
             DeleteReason::LogStart => "below the log start offset",
@@ -31,47 +31,48 @@ impl DeleteReason {
     }
 }
 
-/// A segment that is not written any more.
+/// A segment that is no longer written to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ClosedSegment {
     /// Its base offset.
     pub base: Offset,
     /// Base offset of the next segment.
     pub end: Offset,
-    /// Bytes of its `.log` file.
+    /// Size of its `.log` file.
     pub size: u64,
-    /// Its largest timestamp, or its file's time.
+    /// Its largest timestamp, or the file's modification time if it has none.
     pub timestamp: TimestampMs,
 }
 
 /// A segment that was deleted.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct DeletedSegment {
-    /// What it was.
+    /// The segment.
     pub segment: ClosedSegment,
-    /// Why it went.
+    /// The reason for the deletion.
     pub reason: DeleteReason,
 }
 
-/// Files that are no part of a log any more.
+/// Files that are no longer part of a log.
 #[derive(Debug)]
 #[must_use]
 pub struct RetiredFiles(Vec<std::path::PathBuf>);
 
 impl RetiredFiles {
-    /// Removes those that are still there.
+    /// Removes the files that still exist.
     pub fn remove(self) -> Result<(), LogError> {
         remove_all(self.0)
     }
 }
 
 impl Log {
-    /// Deletes the oldest segments that retention lets go: first those below the log start offset, then by size, then
-    /// by time; never a record at or above the high watermark. The files are renamed, and removed by
-    /// [`Log::purge_retired`] after `file.delete.delay.ms`.
+    /// Deletes the oldest segments that are below the log start offset or exceed the retention size or time. Records at
+    /// or above the high watermark are never deleted.
+    ///
+    /// The files are renamed now, and [`Log::purge_retired`] removes them after `file.delete.delay.ms`.
     ///
     /// # Errors
-    /// [`LogError`]; the log is fenced then.
+    /// [`LogError`]. The log is then fenced.
     pub fn delete_old_segments(
         &mut self,
         high_watermark: Offset,
@@ -97,7 +98,8 @@ impl Log {
                 Some(ms) => self.is_older(i, &segment, ms, now)?,
                 None => false,
             };
-            // Also the one that is written, which Kafka keeps until it is old: who deletes all records wants the room.
+            // This includes the active segment, which Kafka keeps until it expires. A user who deletes all records
+            // wants the space back.
             let reason = if segment.end <= self.start {
                 DeleteReason::LogStart
             } else if config.delete_old_segments && too_large {
@@ -113,7 +115,7 @@ impl Log {
         let with_records = self.segments.len() - usize::from(self.active().size == 0);
         if !doomed.is_empty() && doomed.len() == with_records {
             match self.keep_end(now) {
-                // The last one has to stay until there is room for a name.
+                // Keep the last segment until there is space to create its successor.
                 Err(fault) if fault.is_full() => drop(doomed.pop()),
                 kept => kept?,
             }
@@ -128,7 +130,8 @@ impl Log {
         Ok(doomed)
     }
 
-    /// The oldest closed segment wholly below the high watermark: what disk-usage retention may take next.
+    /// Returns the oldest closed segment if it is entirely below the high watermark. Disk usage retention may delete it
+    /// next.
     ///
     /// # Errors
     /// [`LogError`] if its age cannot be read.
@@ -140,10 +143,10 @@ impl Log {
         Ok((oldest.end <= high_watermark).then_some(oldest))
     }
 
-    /// Deletes the oldest closed segment at once, without the delay: space is what is wanted.
+    /// Deletes the oldest closed segment without the usual delay, to free space immediately.
     ///
     /// # Errors
-    /// [`LogError`]; the log is fenced then.
+    /// [`LogError`]. The log is then fenced.
     pub fn delete_oldest_closed(&mut self, high_watermark: Offset) -> Result<Option<DeletedSegment>, LogError> {
         self.check_fence()?;
         let Some(segment) = self.oldest_closed_segment(high_watermark)? else { return Ok(None) };
@@ -157,16 +160,17 @@ impl Log {
         Ok(Some(DeletedSegment { segment, reason: DeleteReason::DiskUsage }))
     }
 
-    /// Removes the renamed files whose time has come. Returns when to come again, if any are left.
+    /// Removes the renamed files whose delay has passed. Returns when the next one is due, if any.
     ///
     /// # Errors
-    /// [`LogError`] if a file cannot be removed; it is not tried again before the next start.
+    /// [`LogError`] if a file cannot be removed. It is not retried until the next restart.
     pub fn purge_retired(&mut self, now: TimestampMs) -> Result<Option<TimestampMs>, LogError> {
         self.take_retired(now).remove()?;
         Ok(self.retired.front().map(|(due, _)| *due))
     }
 
-    /// The same files, for who removes them without the log's lock: a large one takes tenths of a second.
+    /// Takes the files that [`Log::purge_retired`] would remove, so that the caller can remove them without the log's
+    /// lock. Removing a large file takes tenths of a second.
     pub fn take_retired(&mut self, now: TimestampMs) -> RetiredFiles {
         let due = self.retired.iter().take_while(|(due, _)| *due <= now).count();
         RetiredFiles(self.retired.drain(..due).map(|(_, path)| path).collect())
@@ -179,12 +183,13 @@ impl Log {
         Ok(ClosedSegment { base: segment.base, end, size: segment.size, timestamp })
     }
 
-    /// Where the range of a segment ends.
+    /// Returns the end offset of segment `i`.
     pub(super) fn end_of(&self, i: usize) -> Offset {
         self.segments.get(i + 1).map_or(self.end, |next| next.base)
     }
 
-    /// Whether a segment is older than `most` ms. Where its batches claim times that cannot be true, the file's own is meant.
+    /// Returns whether a segment is older than `retention_ms`. If its batches have inconsistent timestamps, the file's
+    /// modification time must be that old too.
     fn is_older(&self, i: usize, segment: &ClosedSegment, most: i64, now: TimestampMs) -> Result<bool, LogError> {
         let is_old = |timestamp: TimestampMs| now.0.saturating_sub(timestamp.0) > most;
         let file = &self.segments[i];

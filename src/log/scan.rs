@@ -1,4 +1,4 @@
-//! Walking the entries of a `.log` file, of any magic, in bounded memory.
+//! Scans the entries of a `.log` file, of any magic, in bounded memory.
 
 use std::fs::File;
 use std::io;
@@ -11,13 +11,14 @@ use rustix::io::Errno;
 use super::error::{IoContext, LogError};
 use super::files::{FileKind, segment_file_name};
 use super::source::Source;
+use logbus_model::plural;
 use logbus_model::{Offset, TimestampMs};
 use logbus_wire::batch::{BatchHeader, HEADER_LEN, LENGTH_OFFSET, LOG_OVERHEAD, MAGIC_OFFSET, TimestampType};
 use logbus_wire::legacy::LegacyMessage;
 
-/// Read ahead when the next headers are looked for.
+/// Read-ahead size for header lookups.
 pub(crate) const LOOKUP_CHUNK: usize = 4 << 10;
-/// Read ahead when everything is read.
+/// Read-ahead size for full scans.
 pub(crate) const SCAN_CHUNK: usize = 1 << 20;
 
 /// A batch of magic 2, or a message of magic 0 or 1, in a file.
@@ -25,46 +26,47 @@ pub(crate) const SCAN_CHUNK: usize = 1 << 20;
 pub struct LogEntry {
     /// Position of its first byte.
     pub position: u64,
-    /// Bytes in all.
+    /// Total size in bytes.
     pub size: u64,
     /// 0, 1 or 2.
     pub magic: i8,
-    /// First offset; of a compressed message of magic 0 or 1 the last, as the first stands inside.
+    /// First offset. For a compressed message of magic 0 or 1 it is the last offset, because the first is inside the
+    /// wrapper.
     pub base_offset: Offset,
     /// Last offset.
     pub last_offset: Offset,
-    /// Largest timestamp; of a compressed message of magic 0 [`TimestampMs::NONE`].
+    /// Largest timestamp, or [`TimestampMs::NONE`] for magic 0.
     pub max_timestamp: TimestampMs,
-    /// The header, if of magic 2.
+    /// The header of a magic 2 batch.
     pub header: Option<BatchHeader>,
 }
 
 impl LogEntry {
-    /// Whether the header claims that the latest record is older than the first. Then only the records tell their times.
-    /// Leaders correct that; earlier versions did not.
+    /// Returns whether the header's max timestamp is below its base timestamp. If so, only the records have reliable
+    /// timestamps. Leaders correct such headers, but earlier versions did not.
     pub(crate) fn is_misdated(&self) -> bool {
         self.header.is_some_and(|header| {
             header.timestamp_type() == TimestampType::CreateTime && header.max_timestamp < header.base_timestamp
         })
     }
 
-    /// Position of the next entry.
+    /// Returns the position of the next entry.
     pub const fn end(&self) -> u64 {
         self.position + self.size
     }
 }
 
-/// What stands at a position.
+/// The item at a scanner's position.
 #[derive(Debug)]
 pub(crate) enum Step {
     Entry(LogEntry),
-    /// The end, exactly.
+    /// The exact end of the range.
     End,
-    /// Not a whole entry, for this reason. Nothing behind it can be found.
+    /// An incomplete or invalid entry, with the reason. The scan cannot continue past it.
     Torn(String),
 }
 
-/// What the scanned file is called. A fetch may look into a file, and needs its path for nothing but a fault.
+/// The lazily built path of a scanned file. A fetch only needs the path to report an error.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Named<'a> {
     Path(&'a Path),
@@ -92,14 +94,14 @@ impl<'a> From<&'a PathBuf> for Named<'a> {
     }
 }
 
-/// Walks headers from a position; bodies are skipped unless asked for.
+/// Scans batch headers from a position. Bodies are skipped unless requested.
 pub(crate) struct Scanner<'a> {
     file: &'a File,
     name: Named<'a>,
     position: u64,
     end: u64,
     chunk: usize,
-    /// Set where headers alone are wanted.
+    /// Set if only headers are read.
     headers_from: Option<Source>,
     buffer: Vec<u8>,
     buffer_at: u64,
@@ -119,12 +121,12 @@ impl<'a> Scanner<'a> {
         }
     }
 
-    /// One that looks for a batch. It reads ahead only behind small ones, where the next headers are near.
+    /// Creates a scanner for a lookup. It reads ahead only after small batches, where the next headers are close.
     pub(crate) fn of_headers(file: &'a File, name: Named<'a>, from: u64, end: u64, source: Source) -> Scanner<'a> {
         Scanner { headers_from: Some(source), ..Scanner::new(file, name, from, end, HEADER_LEN) }
     }
 
-    /// A scanner that goes on where another was suspended.
+    /// Creates a scanner that continues where another was suspended.
     pub(crate) fn resume(
         file: &'a File,
         path: &'a Path,
@@ -135,12 +137,12 @@ impl<'a> Scanner<'a> {
         Scanner { file, name: path.into(), position, end, chunk, headers_from: None, buffer, buffer_at }
     }
 
-    /// Goes back; what is buffered stays.
+    /// Moves back to `position`, keeping the buffer.
     pub(crate) const fn rewind_to(&mut self, position: u64) {
         self.position = position;
     }
 
-    /// What [`Scanner::resume`] takes.
+    /// Returns the state for [`Scanner::resume`].
     pub(crate) fn suspend(self) -> (u64, Vec<u8>, u64) {
         (self.position, self.buffer, self.buffer_at)
     }
@@ -149,7 +151,7 @@ impl<'a> Scanner<'a> {
         self.position
     }
 
-    /// `len` bytes at `at`, through the buffer. `len` is at most the chunk, and within the file.
+    /// Returns `len` bytes at `at`, through the buffer. `len` must not exceed the chunk size or the file.
     fn bytes(&mut self, at: u64, len: usize) -> Result<&[u8], LogError> {
         let have = at >= self.buffer_at && at + len as u64 <= self.buffer_at + self.buffer.len() as u64;
         if !have {
@@ -172,7 +174,7 @@ impl<'a> Scanner<'a> {
             return Ok(Step::End);
         }
         if left < LegacyMessage::MIN_SIZE as u64 {
-            return Ok(Step::Torn(format!("{left} bytes are too few for a header")));
+            return Ok(Step::Torn(format!("incomplete header: only {}", plural(left, "byte"))));
         }
         let head = self.bytes(position, left.min(HEADER_LEN as u64) as usize)?;
         let length = i32::from_be_bytes([head[LENGTH_OFFSET], head[9], head[10], head[11]]);
@@ -183,14 +185,14 @@ impl<'a> Scanner<'a> {
             0 => LegacyMessage::MIN_SIZE,
             1 => LegacyMessage::MIN_SIZE + 8,
             2 => HEADER_LEN,
-            _ => return Ok(Step::Torn(format!("magic {magic} is not known"))),
+            _ => return Ok(Step::Torn(format!("unknown magic {magic}"))),
         } as u64;
         let size = LOG_OVERHEAD as u64 + u64::try_from(length).unwrap_or(0);
         if length < 0 || size < least {
-            return Ok(Step::Torn(format!("length {length} is not possible")));
+            return Ok(Step::Torn(format!("invalid length {length}")));
         }
         if size > left {
-            return Ok(Step::Torn(format!("only {left} of {size} bytes are there")));
+            return Ok(Step::Torn(format!("incomplete batch: only {left} of {size} bytes")));
         }
         let entry = if magic == 2 {
             let header = match BatchHeader::parse(head) {
@@ -198,7 +200,7 @@ impl<'a> Scanner<'a> {
                 Err(e) => return Ok(Step::Torn(e.to_string())),
             };
             if header.base_offset.0 < 0 || header.last_offset_delta < 0 {
-                return Ok(Step::Torn("its offsets are not possible".to_owned()));
+                return Ok(Step::Torn("invalid offsets".to_owned()));
             }
             LogEntry {
                 position,
@@ -226,7 +228,7 @@ impl<'a> Scanner<'a> {
         Ok(Step::Entry(entry))
     }
 
-    /// The bytes of an entry; of one that is larger than the chunk through `large`.
+    /// Returns the bytes of an entry. An entry larger than the chunk size is read into `large`.
     pub(crate) fn whole<'b>(&'b mut self, entry: &LogEntry, large: &'b mut Vec<u8>) -> Result<&'b [u8], LogError> {
         let size = entry.size as usize;
         if size <= self.chunk {
@@ -241,7 +243,7 @@ impl<'a> Scanner<'a> {
         LogError::Io { action: "read", path: self.name.path(), source }
     }
 
-    /// The stored checksum and the attribute bits.
+    /// Returns the stored checksum and the attribute bits.
     pub(crate) fn crc_and_attributes(&mut self, entry: &LogEntry) -> Result<(u32, i16), LogError> {
         let crc_at = if entry.magic == 2 { 17 } else { 12 };
         let crc = self.bytes(entry.position + crc_at, 4)?;
@@ -253,7 +255,8 @@ impl<'a> Scanner<'a> {
         Ok((crc, attributes))
     }
 
-    /// Whether the entry matches its checksum. Streams: a length field may claim two gigabytes.
+    /// Returns whether the entry matches its checksum. Streams the data, because a corrupt length field may be up to 2
+    /// GiB.
     pub(crate) fn checksum_matches(&mut self, entry: &LogEntry) -> Result<bool, LogError> {
         let (algorithm, from) = match entry.magic {
             2 => (crc_fast::CrcAlgorithm::Crc32Iscsi, 21),
@@ -264,7 +267,7 @@ impl<'a> Scanner<'a> {
         let mut at = entry.position + from;
         while at < entry.end() {
             let len = (entry.end() - at).min(self.chunk as u64) as usize;
-            // Take first what the buffer holds, so that a batch across its edge is not read twice.
+            // Use the buffered bytes first, so that a batch that spans the buffer's end is not read twice.
             let buffer_end = self.buffer_at + self.buffer.len() as u64;
             let len = if at >= self.buffer_at && at < buffer_end { len.min((buffer_end - at) as usize) } else { len };
             digest.update(self.bytes(at, len)?);
@@ -274,7 +277,7 @@ impl<'a> Scanner<'a> {
     }
 }
 
-/// Makes the buffer hold so many bytes of the file, without writing zeros there first.
+/// Reads `len` bytes of the file into the buffer, without zeroing it first.
 fn fill(file: &File, buffer: &mut Vec<u8>, len: usize, at: u64) -> io::Result<()> {
     buffer.clear();
     buffer.reserve_exact(len);

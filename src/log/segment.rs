@@ -1,4 +1,4 @@
-//! One segment: a `.log` file with its indexes. Only the last segment of a log is written.
+//! A segment: a `.log` file with its indexes. Only the last segment of a log, the active segment, is written to.
 
 mod lookup;
 mod timestamps;
@@ -29,7 +29,7 @@ pub(crate) struct MaxTimestamp {
     pub offset: Offset,
 }
 
-/// Batches written last, so that readers at the tail find their place without a look at the disk.
+/// Number of recent batches whose positions are kept in memory, so that tail reads need no disk access for the lookup.
 const RECENT: usize = 64;
 
 #[derive(Clone, Copy, Debug)]
@@ -39,7 +39,7 @@ struct Recent {
     position: u32,
 }
 
-/// What a segment needs in memory while it is written.
+/// The in-memory state of a segment that is being written.
 #[derive(Debug)]
 struct Active {
     offsets: MemoryIndex<OffsetEntry>,
@@ -49,36 +49,36 @@ struct Active {
     recent: VecDeque<Recent>,
 }
 
-/// A segment. Idle, it holds its base, its size and little else.
+/// A segment. When idle, it holds little more than its base offset and size.
 #[derive(Debug)]
 pub(crate) struct Segment {
     dir: Arc<Path>,
     pub(crate) base: Offset,
     pub(crate) size: u64,
-    /// What stands from here on was written since the segment was opened.
+    /// The position from which the data was written after the segment was opened.
     pub(crate) written_from: u64,
-    /// Positions of what stood in the file when it was opened, and was neither scanned nor checked since.
+    /// The range that existed when the file was opened and has not been scanned or verified since.
     pub(crate) unchecked: Range<u64>,
-    /// What was written up to here was told of by [`Log::take_appended`](super::Log::take_appended).
+    /// The position up to which [`Log::take_appended`](super::Log::take_appended) has reported the data.
     pub(crate) told: u64,
-    /// When it was made, or opened: the clock for rolling where batches bear no time.
+    /// The time of creation or opening. Used for time-based rolling if batches have no timestamps.
     pub(crate) created: TimestampMs,
     pub(crate) has_aborted: bool,
-    /// The file's name is not yet durable.
+    /// Whether the file's directory entry is not durable yet.
     pub(crate) is_new: bool,
-    /// Up to where the file has its room on the disk, as far as this process asked for it.
+    /// The position up to which this process has requested preallocation.
     room_until: u64,
     first_timestamp: OnceLock<TimestampMs>,
     sealed_max: OnceLock<MaxTimestamp>,
     misdated: OnceLock<bool>,
     active: Option<Box<Active>>,
-    /// Of a sealed segment that is being read: the part of its offset index that was wanted last.
+    /// The most recently used part of the offset index, for a sealed segment that is being read.
     window: Mutex<Option<Box<IndexWindow<OffsetEntry>>>>,
     file: FileSlot,
 }
 
 impl Segment {
-    /// A segment whose `.log` file holds `size` bytes, or is not made yet.
+    /// Creates a segment whose `.log` file has `size` bytes or does not exist yet.
     pub(crate) fn new(dir: Arc<Path>, base: Offset, size: u64, created: TimestampMs) -> Segment {
         Segment {
             dir,
@@ -104,12 +104,12 @@ impl Segment {
         self.dir.join(segment_file_name(self.base, kind))
     }
 
-    /// Tells that the directory was renamed.
+    /// Updates the path after the directory was renamed.
     pub(crate) fn relocate(&mut self, dir: Arc<Path>) {
         self.dir = dir;
     }
 
-    /// What the `.log` file is called.
+    /// Returns the lazily built path of the `.log` file.
     pub(crate) fn name(&self) -> Named<'_> {
         Named::Segment { dir: &self.dir, base: self.base }
     }
@@ -118,12 +118,13 @@ impl Segment {
         u32::try_from((offset - self.base).clamp(0, i64::from(i32::MAX))).unwrap_or(0)
     }
 
-    /// Whether `offset` fits into the indexes of this segment.
+    /// Returns whether `offset` fits into the indexes of this segment.
     pub(crate) fn can_hold(&self, offset: Offset) -> bool {
         (0..=i64::from(i32::MAX)).contains(&(offset - self.base))
     }
 
-    /// The `.log` file, opened now if need be. It must be there: where it is not, the directory may be another log's by now.
+    /// Returns the `.log` file, opening it if necessary. It is never created here, because the directory may belong to
+    /// another log by now.
     pub(crate) fn file(&self) -> Result<Arc<File>, LogError> {
         self.opened(OpenOptions::new().read(true).write(true))
     }
@@ -134,8 +135,8 @@ impl Segment {
         self.file.get(&OPEN_FILES, open).map_err(|source| LogError::Io { action: "open", path: path(), source })
     }
 
-    /// Makes the files of a segment that has no record, for its name: that tells where the log ends once all others are
-    /// gone. What stood under the name is replaced.
+    /// Creates the files of an empty segment, replacing any existing ones. Their name preserves the log end offset once
+    /// all other segments are deleted.
     pub(crate) fn found(&mut self) -> Result<(), LogError> {
         replace_unsynced(&self.path(FileKind::Log), &[])?;
         for kind in [FileKind::OffsetIndex, FileKind::TimeIndex, FileKind::TxnIndex] {
@@ -148,14 +149,14 @@ impl Segment {
         self.create(None)
     }
 
-    /// Makes the files of a segment that is about to be written for the first time.
+    /// Creates the files of a segment before its first write.
     pub(crate) fn create(&mut self, preallocate: Option<u64>) -> Result<(), LogError> {
         let file = self.opened(OpenOptions::new().create(true).truncate(false).read(true).write(true))?;
         if let Some(bytes) = preallocate {
             let path = self.path(FileKind::Log);
             rustix::fs::fallocate(&*file, rustix::fs::FallocateFlags::KEEP_SIZE, 0, bytes).at("preallocate", &path)?;
         }
-        // Their entries stay in memory until a checkpoint; but operators and Kafka's tools expect the files beside the log.
+        // Index entries stay in memory until a checkpoint, but operators and Kafka's tools expect the files to exist.
         for kind in [FileKind::OffsetIndex, FileKind::TimeIndex] {
             let path = self.path(kind);
             let create = || OpenOptions::new().create(true).truncate(false).write(true).open(&path);
@@ -183,18 +184,18 @@ impl Segment {
         Ok(())
     }
 
-    /// Has the file own room for so many more bytes, which nobody else can fill. Does without where there is none.
+    /// Preallocates `bytes` more for the file, so that other writers cannot use up the space. This is best effort.
     pub(crate) fn keep_room(&mut self, bytes: u64) -> Result<(), LogError> {
         if self.size > 0 && self.size + bytes / 2 >= self.room_until {
             let file = self.file()?;
             self.room_until = self.size + bytes;
-            // What the file system cannot do is no fault; nor is that the disk is full.
+            // Neither a lack of file system support nor a full disk is an error here.
             let _ = rustix::fs::fallocate(&*file, rustix::fs::FallocateFlags::KEEP_SIZE, self.size, bytes);
         }
         Ok(())
     }
 
-    /// Writes the bytes of batches at the end. Each is then to be [noted](Segment::note).
+    /// Appends the bytes of batches. The caller must then pass each batch to [`Segment::index_entry`].
     pub(crate) fn append(&mut self, slices: &mut [IoSlice<'_>]) -> Result<(), LogError> {
         let file = self.file()?;
         let end = match write_at(&file, slices, self.size) {
@@ -203,7 +204,7 @@ impl Segment {
                 let path = self.path(FileKind::Log);
                 let fault = Err(errno).at("write to", &path);
                 if matches!(&fault, Err(fault) if fault.is_full()) {
-                    // The log goes on from where it was: no part of what did not fit may stand behind it.
+                    // The log continues from its old end, so remove any partial write.
                     file.set_len(self.size).at("truncate", &path)?;
                 }
                 return fault;
@@ -213,7 +214,7 @@ impl Segment {
         Ok(())
     }
 
-    /// Adds a written entry to the indexes in memory.
+    /// Adds a written entry to the in-memory indexes.
     pub(crate) fn note(&mut self, entry: &LogEntry, interval: u32) {
         let (base, last) = (self.relative(entry.base_offset), self.relative(entry.last_offset));
         if entry.position == 0 {
@@ -240,7 +241,7 @@ impl Segment {
         active.recent.push_back(Recent { base, last, position });
     }
 
-    /// Whether the segment must be rolled before a batch set is appended.
+    /// Returns whether the segment must be rolled before the batches are appended.
     pub(crate) fn must_roll(
         &self,
         bytes: u64,
@@ -268,7 +269,8 @@ impl Segment {
         Ok(waited > config.segment_ms.saturating_sub(self.jitter(config)))
     }
 
-    /// Another part of the jitter for each segment, without randomness: spread by place and base offset.
+    /// Returns the roll jitter of this segment. It is a hash of the directory and base offset, so it needs no
+    /// randomness.
     fn jitter(&self, config: &LogConfig) -> i64 {
         use std::hash::{DefaultHasher, Hash, Hasher};
         let most = config.segment_jitter_ms.min(config.segment_ms);
@@ -280,7 +282,7 @@ impl Segment {
         (hasher.finish() % most as u64) as i64
     }
 
-    /// Brings the index files up to memory.
+    /// Writes the in-memory indexes to their files.
     pub(crate) fn write_indexes(&mut self) -> Result<(), LogError> {
         let (offsets, times) = (self.path(FileKind::OffsetIndex), self.path(FileKind::TimeIndex));
         let Some(active) = self.active.as_deref_mut() else { return Ok(()) };
@@ -288,12 +290,12 @@ impl Segment {
         active.times.write(&times)
     }
 
-    /// Whether its indexes are in memory, to be written yet.
+    /// Returns whether the indexes are in memory and still have to be written.
     pub(crate) const fn is_unsealed(&self) -> bool {
         self.active.is_some()
     }
 
-    /// Ends the writing of a segment: the true largest timestamp into the time index, indexes to disk, memory freed.
+    /// Seals the segment: adds the largest timestamp to the time index, writes the indexes and frees their memory.
     pub(crate) fn seal(&mut self) -> Result<(), LogError> {
         let base = self.base;
         if let Some(active) = self.active.as_deref_mut() {
@@ -307,15 +309,15 @@ impl Segment {
         Ok(())
     }
 
-    /// Closes the file; reads that are under way keep theirs.
+    /// Closes the file. Reads in progress keep their handle.
     pub(crate) fn release(&self) {
         self.file.release();
         *self.window.lock() = None;
     }
 
-    /// Cuts the segment before the first entry that reaches `offset`. Bytes removed.
+    /// Truncates the segment before the first entry that reaches `offset`. Returns the number of bytes removed.
     pub(crate) fn truncate_to(&mut self, offset: Offset, config: &LogConfig) -> Result<u64, LogError> {
-        // What stands before the first batch asks for no look at it: it may not be sound.
+        // Truncating to the base offset needs no lookup, which could fail on a corrupt first batch.
         let position = if offset <= self.base { Some(0) } else { self.position_of(offset, Source::Disk)? };
         let Some(position) = position else { return Ok(0) };
         self.activate(config)?;
@@ -341,7 +343,7 @@ impl Segment {
                 |e| MaxTimestamp { timestamp: TimestampMs(e.timestamp), offset: base + i64::from(e.offset) },
             );
         }
-        // The index may not name the latest batches that are left.
+        // The index may not cover the last remaining batches.
         self.raise_max_from_tail()?;
         self.has_aborted = truncate_txn_index(&self.path(FileKind::TxnIndex), offset)?;
         if position == 0 {
@@ -368,7 +370,7 @@ impl Segment {
         Ok(())
     }
 
-    /// Starts the indexes anew, keeping `keep` bytes of log as known good, for a scan that fills them again.
+    /// Resets the indexes for a scan that rebuilds them, keeping the entries for the first `keep` bytes of the log.
     pub(crate) fn reset_indexes(&mut self, keep: u64, config: &LogConfig) -> Result<(), LogError> {
         self.active = None;
         (self.sealed_max, self.misdated) = (OnceLock::new(), OnceLock::new());
@@ -385,7 +387,7 @@ impl Segment {
             let bytes = config.segment_index_bytes as usize;
             active.offsets = MemoryIndex::load(&self.path(FileKind::OffsetIndex), bytes)?;
             active.times = MemoryIndex::load(&self.path(FileKind::TimeIndex), bytes)?;
-            // The scan begins at an indexed batch, and pushes neither its entry nor its time again.
+            // The scan starts at an indexed batch, and does not add its offset or time entry again.
             let offsets = active.offsets.entries().partition_point(|e| u64::from(e.position) <= keep);
             active.offsets.truncate(offsets);
             let last = active.offsets.entries().last().map_or(0, |e| e.offset);
@@ -400,7 +402,7 @@ impl Segment {
         Ok(())
     }
 
-    /// Ends a scan that filled the indexes, and gives what their files are to hold: offsets, times.
+    /// Finishes a scan that rebuilt the indexes. Returns the encoded offset index and time index.
     pub(crate) fn scanned_indexes(&mut self) -> (Vec<u8>, Vec<u8>) {
         let base = self.base;
         let (mut offsets, mut times) = (Vec::new(), Vec::new());
@@ -412,7 +414,8 @@ impl Segment {
         (offsets, times)
     }
 
-    /// The last indexed batch at or below `offset` in the index on disk, for a recovery that trusts what was flushed.
+    /// Returns the last entry below `offset` in the offset index on disk. Recovery starts there, because it trusts
+    /// flushed data.
     pub(crate) fn flushed_boundary(&self, offset: Offset) -> Result<Option<OffsetEntry>, LogError> {
         let index = MemoryIndex::<OffsetEntry>::load(&self.path(FileKind::OffsetIndex), usize::MAX)?;
         let relative = self.relative(offset);
@@ -420,7 +423,7 @@ impl Segment {
         Ok(n.checked_sub(1).map(|i| index.entries()[i]))
     }
 
-    /// Cuts bytes off the end of the file.
+    /// Truncates the file to `size` and syncs it.
     pub(crate) fn cut_file(&mut self, size: u64) -> Result<(), LogError> {
         let path = self.path(FileKind::Log);
         let file = self.file()?;
@@ -430,7 +433,7 @@ impl Segment {
         Ok(())
     }
 
-    /// Renames the segment's files so that they are out of the log, and returns the new names.
+    /// Renames the segment's files with the suffix `.deleted` and returns the new paths.
     pub(crate) fn retire(&mut self) -> Result<Vec<PathBuf>, LogError> {
         self.release();
         self.active = None;
@@ -458,9 +461,9 @@ fn shorten(file: &File, size: u64) -> std::io::Result<()> {
     Ok(())
 }
 
-/// Writes all slices from `at` on, and gives where they end.
+/// Writes all slices from position `at`, and returns the end position.
 fn write_at(file: &File, slices: &mut [IoSlice<'_>], mut at: u64) -> Result<u64, rustix::io::Errno> {
-    // The kernel takes 1024 slices in one call.
+    // The kernel accepts at most 1024 slices per call.
     for mut chunk in slices.chunks_mut(1024) {
         while !chunk.is_empty() {
             match rustix::io::pwritev(file, chunk, at) {

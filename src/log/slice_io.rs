@@ -1,4 +1,4 @@
-//! What can be done with a range of a segment file beside sending it.
+//! Reads and page cache checks on a [`FileSlice`].
 
 use std::io;
 use std::num::NonZeroU64;
@@ -9,30 +9,31 @@ use rustix::io::{Errno, ReadWriteFlags};
 
 use super::read::FileSlice;
 
-/// Bytes after a range that are asked for along with it: a reader that catches up wants them next, and a disk that waits
-/// for each of its requests gives half of what it can.
+/// Bytes to read ahead after a range. A reader that is catching up needs them next, and a disk that serves one request
+/// at a time reaches only half of its throughput.
 const READ_AHEAD: u64 = 4 * 1024 * 1024;
 
-/// Bytes between two looks at a range. What a disk is asked to read ahead comes in larger pieces, and a
-/// worker that sends a piece which is still on its way holds up every connection it has.
+/// Distance between page cache probes within a range. Read-ahead arrives in larger chunks, and a worker that sends a
+/// chunk that is still being read blocks all of its connections.
 const PROBE_EVERY: usize = 128 * 1024;
 
 impl FileSlice {
-    /// Fills `out` from `at` bytes into the range.
+    /// Fills `out`, starting `at` bytes into the range.
     ///
     /// # Errors
-    /// When the file cannot be read that far.
+    /// If the file cannot be read that far.
     pub fn read_exact_at(&self, out: &mut [u8], at: u64) -> io::Result<()> {
         self.file.read_exact_at(out, self.position + at)
     }
 
-    /// The first `len` bytes of the range.
+    /// Returns the first `len` bytes of the range.
     #[must_use]
     pub fn first(&self, len: usize) -> FileSlice {
         FileSlice { len: self.len.min(len), ..self.clone() }
     }
 
-    /// The bytes of the range, unless reading them would wait for a disk. A file system that cannot tell is read.
+    /// Returns the bytes of the range, or `None` if reading would block on the disk. Falls back to a normal read if the
+    /// file system has no non-blocking reads.
     pub fn read_if_resident(&self) -> io::Result<Option<Vec<u8>>> {
         let mut out = vec![0; self.len];
         let buffers = &mut [io::IoSliceMut::new(&mut out)];
@@ -43,8 +44,10 @@ impl FileSlice {
         }
     }
 
-    /// Whether the range is in the page cache, so that sending it will most likely not wait for a disk: its ends, which
-    /// a lookup may just have read, and what lies between them. A file system that cannot tell counts as resident.
+    /// Returns whether the range is in the page cache, so that sending it is unlikely to block on the disk.
+    ///
+    /// It probes the middle as well as both ends, because a lookup may just have read the ends. If the file system has
+    /// no non-blocking reads, the range counts as resident.
     pub fn is_resident(&self) -> bool {
         let probe = |position: u64| {
             let mut byte = [0u8; 1];
@@ -58,10 +61,10 @@ impl FileSlice {
         (self.position..last).step_by(PROBE_EVERY).all(probe) && probe(last)
     }
 
-    /// Reads the range from the disk into the page cache, through `buffer`. May take long: never on an async worker.
+    /// Reads the range into the page cache, through `buffer`. This may be slow, so never call it on an async worker.
     pub fn warm(&self, buffer: &mut [u8]) -> io::Result<()> {
-        // One large request for the disk instead of one for each chunk. FADV_SEQUENTIAL would hold for the whole open
-        // file, which readers at the tail share.
+        // Send the disk one large request instead of one per chunk. FADV_SEQUENTIAL would apply to the whole open file,
+        // which tail readers share.
         let ahead = NonZeroU64::new(self.len as u64 + READ_AHEAD);
         let _ = rustix::fs::fadvise(&*self.file, self.position, ahead, Advice::WillNeed);
         let mut at = 0;

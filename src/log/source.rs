@@ -1,4 +1,4 @@
-//! Reads that must not wait for a disk: whoever holds a log's lock would have its producers wait as well.
+//! Non-blocking reads. A reader that waited for the disk while holding a log's lock would also block its producers.
 
 use std::fs::File;
 use std::io::IoSliceMut;
@@ -9,15 +9,16 @@ use rustix::io::{Errno, ReadWriteFlags, preadv2};
 
 use super::error::{IoContext, LogError};
 
-/// Bytes that [`warm`] reads: a walk from one entry of the index to the next finds all it needs.
+/// Number of bytes that [`warm`] reads, enough for a scan from one index entry to the next.
 const WARMED: usize = 16 << 10;
 
-/// Where the bytes of a lookup may come from.
+/// The source that a lookup may read from.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Source {
-    /// From memory alone; what is not there is [`LogError::NotCached`]. A file system that cannot tell is read.
+    /// The page cache only. A miss is [`LogError::NotCached`]. If the file system has no non-blocking reads, a normal
+    /// read is used.
     PageCache,
-    /// From wherever they are.
+    /// The page cache or the disk.
     Disk,
 }
 
@@ -34,7 +35,7 @@ impl Source {
             match preadv2(file, &mut [IoSliceMut::new(out)], position, ReadWriteFlags::NOWAIT) {
                 Ok(n) if n == out.len() => return Ok(()),
                 Ok(1..) | Err(Errno::AGAIN) => return Err(LogError::NotCached { path: path(), position }),
-                // The read below says what is wrong.
+                // The read below reports the error.
                 Ok(0) | Err(_) => {}
             }
         }
@@ -42,8 +43,8 @@ impl Source {
     }
 }
 
-/// Brings into the page cache what [`LogError::NotCached`] named. Waits for the disk, and needs no lock.
+/// Loads the data named by [`LogError::NotCached`] into the page cache. Blocks on the disk, but needs no lock.
 pub fn warm(path: &Path, position: u64) {
-    // The file may be gone by now; any other fault is met again by the lookup, which tells it.
+    // The file may have been deleted. Any other error recurs in the lookup, which reports it.
     let _ = File::open(path).and_then(|file| file.read_at(&mut [0; WARMED], position));
 }

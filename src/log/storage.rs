@@ -1,5 +1,5 @@
-//! What makes a directory a node's: formatting, and the checkpoint files that hold records without a log around them
-//! (metadata snapshots, and `bootstrap.checkpoint` of older releases).
+//! Storage formatting, and the checkpoint files that hold records outside a log (metadata snapshots, and the
+//! `bootstrap.checkpoint` of older releases).
 
 mod checkpoint;
 mod format;

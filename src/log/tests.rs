@@ -1,4 +1,4 @@
-//! What a log promises, tried on real files.
+//! Tests of the log's guarantees, on real files.
 
 mod append_read;
 mod damage;
@@ -40,7 +40,7 @@ pub(super) const CLEAN: RecoverySpec = RecoverySpec {
     only_torn: false,
 };
 
-/// A batch of `count` records of `bytes` each, one millisecond apart from `timestamp`.
+/// Builds a batch of `count` records of `bytes` each, one millisecond apart, starting at `timestamp`.
 pub(super) fn batch_at(count: usize, bytes: usize, timestamp: i64) -> Vec<u8> {
     batch_with(BuilderOptions::default(), count, bytes, timestamp)
 }
@@ -90,7 +90,7 @@ pub(super) fn bytes_of(slice: &FileSlice) -> Vec<u8> {
     bytes
 }
 
-/// Base offsets of the batches in a slice, which must be whole and good.
+/// Returns the base offsets of the batches in a slice, asserting that they are complete and valid.
 pub(super) fn batches_of(slice: &FileSlice) -> Vec<i64> {
     let bytes = bytes_of(slice);
     logbus_wire::batch::batches(&bytes)
@@ -102,7 +102,7 @@ pub(super) fn batches_of(slice: &FileSlice) -> Vec<i64> {
         .collect()
 }
 
-/// Every batch's base offset and record count, read from the start.
+/// Reads the whole log and returns each batch's base offset and record count.
 pub(super) fn contents(log: &Log) -> Vec<(i64, i32)> {
     let mut found = Vec::new();
     let mut next = log.start_offset();

@@ -1,4 +1,4 @@
-//! Finding records by time (ListOffsets).
+//! Lookup by timestamp (ListOffsets).
 
 use super::error::LogError;
 use super::files::FileKind;
@@ -10,7 +10,7 @@ use logbus_wire::batch::{BatchError, RecordsIter, validate_crc};
 use logbus_wire::compression::DEFAULT_DECOMPRESSED_LIMIT;
 use logbus_wire::legacy::LegacyMessage;
 
-/// A record found by its time.
+/// The result of a lookup by timestamp.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct TimestampOffset {
     /// Its timestamp.
@@ -22,10 +22,10 @@ pub struct TimestampOffset {
 }
 
 impl Log {
-    /// The first record with a timestamp at or after `timestamp`; `None` if all are earlier.
+    /// Returns the first record with a timestamp at or after `timestamp`, or `None` if all are earlier.
     ///
     /// # Errors
-    /// [`LogError`] if the disk fails or the batch that holds it is damaged.
+    /// [`LogError`] on an I/O error, or if the record's batch is corrupt.
     pub fn offset_for_timestamp(&self, timestamp: TimestampMs) -> Result<Option<TimestampOffset>, LogError> {
         for (i, segment) in self.segments.iter().enumerate() {
             if segment.size == 0 {
@@ -47,15 +47,15 @@ impl Log {
         Ok(None)
     }
 
-    /// The first record that bears the largest timestamp of the log; `None` if no record has one (KIP-734).
+    /// Returns the first record with the log's largest timestamp, or `None` if no record has a timestamp (KIP-734).
     ///
     /// # Errors
-    /// [`LogError`] if the disk fails or the batch that holds it is damaged.
+    /// [`LogError`] on an I/O error, or if the record's batch is corrupt.
     pub fn offset_of_max_timestamp(&self) -> Result<Option<TimestampOffset>, LogError> {
         let mut best: Option<(&Segment, MaxTimestamp)> = None;
         for segment in self.segments.iter().filter(|segment| segment.size > 0) {
             let max = segment.max_timestamp()?;
-            // The first of equals, as Kafka takes it.
+            // On a tie the first one wins, as in Kafka.
             if max.timestamp > best.map_or(TimestampMs::NONE, |(_, best)| best.timestamp) {
                 best = Some((segment, max));
             }
@@ -67,7 +67,7 @@ impl Log {
     }
 }
 
-/// The first record of an entry that `holds`, by timestamp and offset.
+/// Returns the timestamp and offset of the first record in `entry` that satisfies `predicate`.
 fn record_where(
     segment: &Segment,
     entry: &LogEntry,
@@ -76,7 +76,8 @@ fn record_where(
     let path = segment.path(FileKind::Log);
     let file = segment.file()?;
     let bytes = read_entry(&file, &path, entry)?;
-    let damaged = |e: BatchError| LogError::corrupt(&path, format!("the batch at position {}: {e}", entry.position));
+    let damaged =
+        |e: BatchError| LogError::corrupt(&path, format!("invalid batch at position {}: {e}", entry.position));
     match &entry.header {
         Some(header) => {
             validate_crc(&bytes).map_err(damaged)?;

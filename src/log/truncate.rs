@@ -1,4 +1,4 @@
-//! Cutting the log: at its end for a follower that diverged, at its start for DeleteRecords.
+//! Truncates the log: at its end for a follower that has diverged, and at its start for DeleteRecords.
 
 use super::error::LogError;
 use super::files::{FileKind, parse_file_name};
@@ -10,14 +10,14 @@ use logbus_model::{Offset, TimestampMs};
 use std::collections::BTreeSet;
 
 impl Log {
-    /// Removes every record at or above `offset`, and terms that begin there. Whether there was any record.
+    /// Removes all records and leader epochs at or above `offset`. Returns whether any record was removed.
     ///
     /// # Errors
-    /// [`LogError`]; the log is fenced then.
+    /// [`LogError`]. The log is then fenced.
     pub fn truncate_to(&mut self, offset: Offset, now: TimestampMs) -> Result<bool, LogError> {
         self.check_fence()?;
         if offset >= self.end {
-            // A term may stand at the end in which this broker led and wrote nothing.
+            // The last epoch may be one in which this broker was leader but wrote nothing.
             self.epochs.withdraw(self.end);
             return Ok(false);
         }
@@ -49,13 +49,14 @@ impl Log {
         self.rebuild_producers(now)
     }
 
-    /// Removes every record and begins anew at `offset`, as a follower does whose log ends before its leader's begins.
+    /// Removes all records and restarts the log at `offset`. A follower does this if its log ends below the leader's
+    /// log start offset.
     ///
     /// # Errors
-    /// [`LogError`]; the log is fenced then.
+    /// [`LogError`]. The log is then fenced.
     pub fn truncate_fully_and_start_at(&mut self, offset: Offset, now: TimestampMs) -> Result<(), LogError> {
         self.check_fence()?;
-        // Its name must be there before the others go: it alone will tell where the log ends.
+        // Create the new segment before deleting the others, because only its name will hold the log end offset.
         let mut first = Segment::new(std::sync::Arc::clone(&self.dir), offset, 0, now);
         let founded = self.ensure_dir().and_then(|()| first.found());
         self.fenced_unless_full(founded)?;
@@ -73,7 +74,7 @@ impl Log {
         self.was_cut(Offset::ZERO);
         for mut segment in std::mem::replace(&mut self.segments, vec![first]) {
             if segment.base == offset {
-                // Its files were replaced.
+                // Its files were replaced by those of the new segment.
                 segment.release();
             } else {
                 remove_all(segment.retire()?)?;
@@ -87,7 +88,7 @@ impl Log {
         self.forget_producers()
     }
 
-    /// Forgets every producer, and what the files say of them: snapshots stand also where no segment begins.
+    /// Clears the producer state and deletes all snapshots, including those that are not at a segment's base offset.
     pub(super) fn forget_producers(&mut self) -> Result<(), LogError> {
         for offset in self.snapshots()? {
             self.remove_snapshot(Offset(offset))?;
@@ -96,7 +97,7 @@ impl Log {
         Ok(())
     }
 
-    /// The producer snapshots in the directory.
+    /// Returns the offsets of the producer snapshots in the directory.
     fn snapshots(&self) -> Result<BTreeSet<i64>, LogError> {
         let snapshot = |name: &String| match parse_file_name(name) {
             Some((offset, FileKind::Snapshot, "")) => Some(offset.0),
@@ -114,15 +115,17 @@ impl Log {
         let mut report = RecoveryReport::default();
         let from = self.load_snapshot(&mut snapshots, self.end, now, &mut report)?;
         self.last_snapshot = Offset(snapshots.last().copied().unwrap_or(0));
-        // The transaction indexes were cut with their segments, and lack nothing.
+        // The transaction indexes were truncated with their segments, so they are complete.
         self.replay_producers(from, self.end)
     }
 
-    /// Raises the log start offset: records below are not served any more (DeleteRecords, or a leader's start at a
-    /// follower). Segments that lie wholly below go at the next [`Log::delete_old_segments`]. Whether it was raised.
+    /// Raises the log start offset, for DeleteRecords or to follow the leader's. Returns whether it was raised.
+    ///
+    /// Records below it are no longer served. The next [`Log::delete_old_segments`] deletes the segments that are
+    /// entirely below it.
     ///
     /// # Errors
-    /// [`LogError`]; the log is fenced then.
+    /// [`LogError`]. The log is then fenced.
     pub fn delete_records(&mut self, log_start: Offset) -> Result<bool, LogError> {
         self.check_fence()?;
         if log_start <= self.start {

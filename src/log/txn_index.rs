@@ -8,24 +8,24 @@ use super::error::{IoContext, LogError};
 use super::open_files::OPEN_FILES;
 use logbus_model::{Offset, ProducerId};
 
-/// Bytes of an entry.
+/// Size of an entry, in bytes.
 pub const ABORTED_TXN_LEN: usize = 34;
 
-/// An aborted transaction, as FetchResponse and the index name it.
+/// An aborted transaction, as it appears in the index and in FetchResponse.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct AbortedTxn {
-    /// Its producer.
+    /// The producer ID.
     pub producer_id: ProducerId,
-    /// Its first batch.
+    /// Offset of its first batch.
     pub first_offset: Offset,
-    /// Its marker.
+    /// Offset of its marker.
     pub last_offset: Offset,
     /// The last stable offset when it was aborted: no earlier transaction is open below it.
     pub last_stable_offset: Offset,
 }
 
 impl AbortedTxn {
-    /// The entry's bytes, version 0.
+    /// Encodes the entry, in version 0.
     pub fn encode(&self) -> [u8; ABORTED_TXN_LEN] {
         let mut out = [0; ABORTED_TXN_LEN];
         out[2..10].copy_from_slice(&self.producer_id.0.to_be_bytes());
@@ -35,7 +35,7 @@ impl AbortedTxn {
         out
     }
 
-    /// Reads an entry; `None` if it is cut short or its version is newer than 0.
+    /// Decodes an entry. Returns `None` if it is incomplete or its version is newer than 0.
     pub fn decode(bytes: &[u8]) -> Option<AbortedTxn> {
         let at = |i: usize| Some(i64::from_be_bytes(bytes.get(i..i + 8)?.try_into().ok()?));
         if i16::from_be_bytes([*bytes.first()?, *bytes.get(1)?]) > 0 {
@@ -49,16 +49,16 @@ impl AbortedTxn {
         })
     }
 
-    /// Whether any of it lies in `[from, to)`.
+    /// Returns whether the transaction overlaps `[from, to)`.
     pub fn overlaps(&self, from: Offset, to: Offset) -> bool {
         self.last_offset >= from && self.first_offset < to
     }
 }
 
-/// Reads an index; a missing file is an empty one.
+/// Reads an index. A missing file is an empty index.
 ///
 /// # Errors
-/// [`LogError`] if it cannot be read, or its length or an entry is impossible.
+/// [`LogError`] if it cannot be read, or if its size or an entry is invalid.
 pub fn read_txn_index(path: &Path) -> Result<Vec<AbortedTxn>, LogError> {
     let bytes = match OPEN_FILES.with_room(|| std::fs::read(path)) {
         Ok(bytes) => bytes,
@@ -66,10 +66,10 @@ pub fn read_txn_index(path: &Path) -> Result<Vec<AbortedTxn>, LogError> {
         Err(e) => return Err(e).at("read", path),
     };
     if bytes.len() % ABORTED_TXN_LEN != 0 {
-        return Err(LogError::corrupt(path, format!("{} bytes are not a whole number of entries", bytes.len())));
+        return Err(LogError::corrupt(path, format!("its size, {}, is not a multiple of the entry size", bytes.len())));
     }
     let decode =
-        |entry| AbortedTxn::decode(entry).ok_or_else(|| LogError::corrupt(path, "an entry of a newer version"));
+        |entry| AbortedTxn::decode(entry).ok_or_else(|| LogError::corrupt(path, "an entry has an unsupported version"));
     bytes.chunks_exact(ABORTED_TXN_LEN).map(decode).collect()
 }
 
@@ -80,10 +80,10 @@ pub(crate) fn append_txn(path: &Path, txn: &AbortedTxn) -> Result<(), LogError> 
     file.write_all(&txn.encode()).at("write to", path)
 }
 
-/// Drops entries whose marker is at or after `end`. Whether any entry is left.
+/// Removes the entries whose marker is at or after `end`. Returns whether any entry remains.
 pub(crate) fn truncate_txn_index(path: &Path, end: Offset) -> Result<bool, LogError> {
     let Ok(metadata) = std::fs::metadata(path) else { return Ok(false) };
-    // A torn entry counts as none: the log that it was made from is replayed.
+    // Drop a torn entry. Replaying the log recreates it.
     let whole = metadata.len() / ABORTED_TXN_LEN as u64 * ABORTED_TXN_LEN as u64;
     let file = OPEN_FILES.with_room(|| OpenOptions::new().write(true).open(path)).at("open", path)?;
     if whole != metadata.len() {

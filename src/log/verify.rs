@@ -1,6 +1,7 @@
-//! Whether what stands in a log is what was written: a range that was not written or scanned by this process is checked
-//! before it is given away, once. A disk may lie, and neither offsets nor terms are covered by a batch's checksum.
-//! Reading and checking a log are two halves of `handle`.
+//! Detects corruption on read. A range that this process has not written or scanned is verified once, before it is
+//! served. A disk may return wrong data, and a batch's CRC covers neither its base offset nor its leader epoch.
+//!
+//! This module and `read` depend on each other, because they are two halves of `handle`.
 
 use std::collections::BTreeSet;
 use std::ops::RangeBounds;
@@ -13,40 +14,41 @@ use super::read::FileSlice;
 use super::scan::{LOOKUP_CHUNK, SCAN_CHUNK, Scanner, Step};
 use logbus_model::Offset;
 
-/// Bytes of a range that must be checked, at most: its reader waits for that.
+/// Maximum size of a read that needs verification, because the reader has to wait for it.
 pub(super) const CHECKED_AT_ONCE: usize = 1 << 20;
 
-/// What a log knows of a range that nobody checked since it was opened.
+/// The expected bounds of a range that has not been verified since the log was opened.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Unchecked {
-    /// The offset that its first batch must have.
+    /// The offset that its first batch must reach.
     pub(super) wanted: Offset,
-    /// Every record of the segment stands below.
+    /// An offset above every record of the segment.
     pub(super) below: Offset,
-    /// Where the segment ends.
+    /// Size of the segment.
     pub(super) segment_end: u64,
 }
 
-/// What was found not to be what was written.
+/// The corruption found in a log.
 #[derive(Debug, Default)]
 pub(super) struct Damage {
-    /// The bases of the segments that have it: one at least.
+    /// Base offsets of the corrupt segments. Never empty.
     segments: BTreeSet<Offset>,
     told: BTreeSet<String>,
 }
 
 impl FileSlice {
-    /// Whether it must be checked before it is given away.
+    /// Returns whether the slice must be verified before it is served.
     pub const fn is_unchecked(&self) -> bool {
         self.unchecked.is_some()
     }
 
-    /// Checks every batch: its checksum, and that its offsets stand between those around it. May take long: it
-    /// reads the range. `dir` is the log's directory. Gives how many bytes are sound: all, or those before the first batch
-    /// that is not.
+    /// Verifies each batch's CRC, and that its offsets fit between those of its neighbours. This reads the range, so it
+    /// may be slow. `dir` is the log's directory.
+    ///
+    /// Returns the number of valid bytes, up to the first corrupt batch.
     ///
     /// # Errors
-    /// [`LogError::Corrupt`], which names file and position, when that is the first one; [`LogError::Io`].
+    /// [`LogError::Corrupt`] with the file and position if the first batch is corrupt, or [`LogError::Io`].
     pub fn check(&self, dir: &Path) -> Result<usize, LogError> {
         let Some(known) = self.unchecked else { return Ok(self.len) };
         let path = dir.join(segment_file_name(self.segment_base, FileKind::Log));
@@ -59,11 +61,11 @@ impl FileSlice {
         if position > self.position {
             return Ok((position - self.position) as usize);
         }
-        Err(LogError::corrupt(&path, format!("the batch at position {position} is not what was written: {reason}")))
+        Err(LogError::corrupt(&path, format!("invalid batch at position {position}: {reason}")))
     }
 
     fn first_damage(&self, scanner: &mut Scanner<'_>, known: Unchecked) -> Result<Option<(u64, String)>, LogError> {
-        const WRONG_OFFSETS: &str = "its offsets are not those that belong there";
+        const WRONG_OFFSETS: &str = "unexpected offsets";
         let end = self.position + self.len as u64;
         let mut next = self.segment_base;
         let mut position = self.position;
@@ -72,7 +74,7 @@ impl FileSlice {
             position = scanner.position();
             let entry = match scanner.next()? {
                 Step::Entry(entry) => entry,
-                Step::End => return damaged(position, "the file ends"),
+                Step::End => return damaged(position, "unexpected end of file"),
                 Step::Torn(reason) => return damaged(position, &reason),
             };
             let is_first = position == self.position;
@@ -83,11 +85,11 @@ impl FileSlice {
                 return damaged(position, WRONG_OFFSETS);
             }
             if entry.end() > end || !scanner.checksum_matches(&entry)? {
-                return damaged(position, "its checksum does not match");
+                return damaged(position, "CRC mismatch");
             }
             next = entry.last_offset.next();
         }
-        // The offsets of the last one are bounded by what comes after it.
+        // The next batch bounds the offsets of the last one.
         match scanner.next()? {
             Step::Entry(after) if after.last_offset < next => damaged(position, WRONG_OFFSETS),
             _ => Ok(None),
@@ -96,12 +98,13 @@ impl FileSlice {
 }
 
 impl Log {
-    /// Notes that a range was checked and is sound. It need not be checked again.
+    /// Records that a range was verified, so that it need not be verified again.
     pub fn checked(&mut self, slice: &FileSlice) {
         let (from, to) = (slice.position, slice.position + slice.len as u64);
         let Some(segment) = self.segments.iter_mut().find(|segment| segment.base == slice.segment_base) else { return };
         let unchecked = &mut segment.unchecked;
-        // Readers go forward; one in the middle is checked again by those who begin further down.
+        // Readers move forward, so only the ends of the unverified range shrink. A range in the middle is verified
+        // again later.
         if from <= unchecked.start && unchecked.start < to {
             unchecked.start = to.min(unchecked.end);
         } else if from < unchecked.end && unchecked.end <= to {
@@ -109,9 +112,10 @@ impl Log {
         }
     }
 
-    /// Notes damage in a segment. Whether it is news; it is none of a segment that was deleted while it was read.
+    /// Records corruption in a segment. Returns whether it is new and should be reported. Ignores a segment that was
+    /// deleted during the read.
     pub fn found_damaged(&mut self, segment: Offset, what: &LogError) -> bool {
-        /// Places that are told of, each once.
+        /// Maximum number of distinct errors to report.
         const TOLD: usize = 100;
         if segment < self.segments[0].base {
             return false;
@@ -121,12 +125,12 @@ impl Log {
         damage.told.len() < TOLD && damage.told.insert(what.to_string())
     }
 
-    /// The base of the first segment that was found damaged, if one was.
+    /// Returns the base offset of the first segment that was found corrupt, if any.
     pub fn damaged(&self) -> Option<Offset> {
         self.damage.as_ref().and_then(|damage| damage.segments.first().copied())
     }
 
-    /// Forgets damage in other segments than those whose base is among these: they are gone.
+    /// Forgets the corruption in segments whose base offset is outside `bases`, because they were deleted.
     pub(super) fn keep_damage_in(&mut self, bases: impl RangeBounds<Offset>) {
         self.damage.take_if(|damage| {
             damage.segments.retain(|base| bases.contains(base));
@@ -134,7 +138,7 @@ impl Log {
         });
     }
 
-    /// The segment that holds an offset, by its base.
+    /// Returns the base offset of the segment that contains `offset`.
     pub fn segment_of(&self, offset: Offset) -> Offset {
         self.segments[self.segment_index(offset)].base
     }

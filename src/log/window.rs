@@ -1,9 +1,10 @@
-//! The windows of producers after a snapshot was loaded.
+//! Restores each producer's window of recent batches after a snapshot is loaded.
 //!
-//! Kafka's snapshot has the last batch of each producer, and a client may have five under way. While segments are rolled
-//! once an hour that is a fine point; with a mark a minute ([`Log::mark`]) most starts begin at one. A batch before the
-//! last, sent again, would be refused as out of order, on which a client takes a new epoch and sends all of them again:
-//! records that stand in the log twice. So the batches before the snapshot are looked at once more.
+//! Kafka's snapshot holds only the last batch of each producer, but a client may have five in flight. That hardly
+//! matters if segments roll once an hour. With a checkpoint every minute ([`Log::checkpoint_unsynced`]), most
+//! recoveries start at a recent snapshot. A retry of an earlier batch would then be rejected as out of order, and the
+//! client would bump its epoch and resend all of them, creating duplicates. So the batches before the snapshot are
+//! scanned again.
 
 use super::error::LogError;
 use super::files::FileKind;
@@ -13,15 +14,15 @@ use super::scan::{LOOKUP_CHUNK, Scanner, Step};
 use super::source::Source;
 use logbus_model::{Offset, TimestampMs};
 
-/// How far before the snapshot batches are looked for: five of the largest that clients send by default.
+/// How far before the snapshot to scan: five of the largest batches that clients send by default.
 const BYTES: u64 = 5 << 20;
-/// In how many segments they are looked for: as a rule they stand in the last, or the last two.
+/// Maximum number of segments to scan. The batches are usually in the last one or two.
 const SEGMENTS: usize = 8;
-/// No client sends a batch again after so long: `delivery.timeout.ms` is two minutes.
+/// No client retries a batch after this long. `delivery.timeout.ms` defaults to two minutes.
 const RECENT_MS: i64 = 15 * 60 * 1000;
 
 impl Log {
-    /// Gives the producers of a snapshot at `end` the batches before their last, as far as they are near.
+    /// Adds the batches shortly before a snapshot at `end` to the windows of its producers.
     pub(super) fn refill_windows(&mut self, end: Offset, now: TimestampMs) -> Result<(), LogError> {
         let is_recent = |last: TimestampMs| now.0.saturating_sub(last.0) < RECENT_MS;
         if end <= self.start || !self.producers.iter().any(|(_, entry)| is_recent(entry.last_timestamp)) {
@@ -49,7 +50,8 @@ impl Log {
             }
             let (file, path) = (segment.file()?, segment.path(FileKind::Log));
             let mut scanner = Scanner::new(&file, &path, from, most, 16 * LOOKUP_CHUNK);
-            // What is torn here is below what a start trusts: it is told when it is read, and ends the search.
+            // Recovery trusts this range, so an invalid batch only ends the scan. It is reported when a client reads
+            // it.
             while let Step::Entry(entry) = scanner.next()? {
                 if let Some(header) = entry.header.filter(|header| header.has_producer_id() && !header.is_control()) {
                     before.apply(&header);

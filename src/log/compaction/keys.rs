@@ -1,35 +1,35 @@
-//! Where each key stands last: what compaction knows of the new part of a log before it goes through the whole.
+//! The offset map: the latest offset of each key in the dirty range, built before the log is cleaned.
 
 use std::collections::HashMap;
 use std::hash::{BuildHasher, BuildHasherDefault, Hasher, RandomState};
 
 use logbus_model::Offset;
 
-/// Parts that grow apart from each other, so that growing takes little memory beside what is there.
+/// Number of shards. Each grows separately, so that a resize needs little extra memory.
 const PARTS: usize = 64;
-/// Bytes of an entry in a part, with its mark of use.
+/// Size of a hash table entry, including its control byte.
 const ENTRY: usize = size_of::<(Fingerprint, i64)>() + 1;
 
-/// A key by 128 bits that nobody outside can predict: two keys that share them would cost a record.
+/// A 128-bit hash of a key. It is randomly seeded, because a collision would lose a record.
 type Fingerprint = [u64; 2];
 type Part = HashMap<Fingerprint, i64, BuildHasherDefault<SecondWord>>;
 
-/// The last offset of each key in a range of a log, within a bound of memory.
+/// A map from each key in a range of a log to its latest offset, with a memory limit.
 #[derive(Debug)]
 pub struct KeyOffsets {
     seeds: [RandomState; 2],
     parts: Vec<Part>,
-    /// Entries for which there is room in all parts.
+    /// Total number of buckets allocated in all shards.
     buckets: usize,
     most: usize,
-    /// Everything below is known.
+    /// All offsets below this one have been scanned.
     end: Offset,
-    /// Where the last batch ends that was looked at.
+    /// End offset of the last batch scanned.
     last_batch_end: Offset,
 }
 
 impl KeyOffsets {
-    /// An empty map that takes `bytes` of memory at most.
+    /// Creates an empty map that uses at most `bytes` of memory.
     pub fn new(bytes: usize) -> KeyOffsets {
         KeyOffsets {
             seeds: [RandomState::new(), RandomState::new()],
@@ -41,29 +41,29 @@ impl KeyOffsets {
         }
     }
 
-    /// Forgets all keys, keeps the memory, and begins at an offset.
+    /// Clears the map, keeping its memory, and restarts at offset `from`.
     pub(super) fn begin(&mut self, from: Offset) {
         self.parts.iter_mut().for_each(HashMap::clear);
         (self.end, self.last_batch_end) = (from, from);
     }
 
-    /// How many keys are known.
+    /// Returns the number of keys.
     pub fn len(&self) -> usize {
         self.parts.iter().map(HashMap::len).sum()
     }
 
-    /// Whether no key is known.
+    /// Returns whether the map is empty.
     pub fn is_empty(&self) -> bool {
         self.len() == 0
     }
 
-    /// Notes a key at an offset, which grows from call to call. `false` when there is no room for another.
+    /// Records the offset of a key. Offsets must increase from call to call. Returns `false` if the map is full.
     pub(super) fn put(&mut self, key: &[u8], offset: Offset) -> bool {
         let fingerprint = self.fingerprint(key);
         let part = &mut self.parts[(fingerprint[0] >> 58) as usize];
         if part.len() == part.capacity() && !part.contains_key(&fingerprint) {
             let (before, after) = (buckets(part.capacity()), buckets(part.capacity() + 1));
-            // Both are there while the entries move.
+            // The old and the new table both exist during a resize.
             if self.buckets + after > self.most {
                 return false;
             }
@@ -74,29 +74,29 @@ impl KeyOffsets {
         true
     }
 
-    /// Whether a record is the last of its key, as far as is known.
+    /// Returns whether the map has no later offset for the key.
     pub(super) fn is_last(&self, key: &[u8], offset: Offset) -> bool {
         let fingerprint = self.fingerprint(key);
         self.parts[(fingerprint[0] >> 58) as usize].get(&fingerprint).is_none_or(|last| offset.0 >= *last)
     }
 
-    /// Notes that everything below `end`, where a batch ends, was looked at.
+    /// Records that all offsets below `end`, the end of a batch, have been scanned.
     pub(super) fn reached(&mut self, end: Offset) {
         self.last_batch_end = end;
         self.reached_gap(end);
     }
 
-    /// Notes that there is no batch up to `end`.
+    /// Records that there is no batch up to `end`.
     pub(super) fn reached_gap(&mut self, end: Offset) {
         self.end = self.end.max(end);
     }
 
-    /// Where the last batch ends that was looked at.
+    /// Returns the end offset of the last batch scanned.
     pub(super) const fn last_batch_end(&self) -> Offset {
         self.last_batch_end
     }
 
-    /// The first offset that was not looked at.
+    /// Returns the first offset that has not been scanned.
     pub const fn end(&self) -> Offset {
         self.end
     }
@@ -111,7 +111,7 @@ impl KeyOffsets {
     }
 }
 
-/// Entries that a table makes room for so that it holds `capacity` (seven of eight, in powers of two).
+/// Returns the number of buckets that a hash table allocates for `capacity` entries (a power of two, load factor 7/8).
 const fn buckets(capacity: usize) -> usize {
     match capacity {
         0 => 0,
@@ -121,7 +121,7 @@ const fn buckets(capacity: usize) -> usize {
     }
 }
 
-/// A fingerprint is a hash already.
+/// A pass-through hasher, because a fingerprint is already a hash.
 #[derive(Debug, Default)]
 struct SecondWord(u64);
 
@@ -142,7 +142,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_key_is_known_by_its_last_offset_and_room_for_more_ends_at_the_bound() {
+    fn keeps_the_latest_offset_of_each_key_within_the_memory_limit() {
         let mut keys = KeyOffsets::new(1 << 20);
         let mut offset = Offset::ZERO;
         while keys.put(&offset.0.to_be_bytes(), offset) {
@@ -151,7 +151,7 @@ mod tests {
         let known = keys.len();
         assert!(known > (1 << 20) / ENTRY / 3, "{known}");
         assert!(keys.buckets <= keys.most);
-        assert!(keys.put(&0i64.to_be_bytes(), offset), "a key that is known needs no room");
+        assert!(keys.put(&0i64.to_be_bytes(), offset), "updating an existing key needs no memory");
         assert!(!keys.is_last(&0i64.to_be_bytes(), Offset(0)) && keys.is_last(&0i64.to_be_bytes(), offset));
         assert!(keys.is_last(b"not seen", Offset(0)));
         keys.begin(Offset(7));

@@ -1,4 +1,4 @@
-//! Which part of a log is new since it was last compacted, and how much of it may be now (`LogCleanerManager`).
+//! Finds the dirty range of a log and the part of it that is cleanable now (`LogCleanerManager`).
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -10,23 +10,24 @@ use crate::files::FileKind;
 use crate::handle::Log;
 use logbus_model::{Offset, TimestampMs};
 
-/// What a log has for compaction.
+/// The cleanable range of a log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Compactable {
-    /// Everything below was compacted.
+    /// The first dirty offset. Everything below it has been compacted.
     pub first_dirty: Offset,
-    /// Where it must end: behind it are open transactions, records that are too young, or the segment that is written.
+    /// The first uncleanable offset: the start of open transactions, of records that are too recent, or of the active
+    /// segment.
     pub end: Offset,
-    /// Bytes of the segments that were compacted.
+    /// Size of the segments that have been compacted.
     pub clean_bytes: u64,
-    /// Bytes of those that were not, up to the end.
+    /// Size of the dirty segments below `end`.
     pub dirty_bytes: u64,
-    /// The time of the first record that was not compacted, of all closed segments.
+    /// The earliest first timestamp of all dirty closed segments.
     pub oldest_dirty: Option<TimestampMs>,
 }
 
 impl Compactable {
-    /// Share of what would be gone through that is new.
+    /// Returns the ratio of dirty bytes to all bytes that a compaction would read.
     pub fn dirty_ratio(&self) -> f64 {
         let all = self.clean_bytes + self.dirty_bytes;
         if all == 0 { 0.0 } else { self.dirty_bytes as f64 / all as f64 }
@@ -34,19 +35,19 @@ impl Compactable {
 }
 
 impl Compaction {
-    /// Whether the log is the one that it was begun with, and was not cut since.
+    /// Returns whether the compaction was started on this log, and the log has not been truncated since.
     pub fn is_of(&self, log: &Log) -> bool {
         self.dir == log.dir && self.cuts == log.cuts
     }
 }
 
 impl Log {
-    /// Up to where the log was cut at most since this was asked last: what stands behind that is new.
+    /// Returns the lowest offset that the log was truncated to since the last call. Everything from there on is dirty.
     pub fn take_cut(&mut self) -> Option<Offset> {
         self.cut_to.take()
     }
 
-    /// What there is to compact, given up to where that was done before. Records younger than `min_lag_ms` stay as they are.
+    /// Returns the cleanable range, given the cleaner checkpoint. Records newer than `min_lag_ms` are excluded.
     ///
     /// # Errors
     /// [`LogError`] if the age of a segment cannot be read.
@@ -57,7 +58,7 @@ impl Log {
         min_lag_ms: i64,
         now: TimestampMs,
     ) -> Result<Compactable, LogError> {
-        // A checkpoint outside of the log is of another one.
+        // A checkpoint outside the log's range belongs to an earlier log.
         let first_dirty = if (self.start..=self.end).contains(&done) { done } else { self.start };
         let active = self.segments.len() - 1;
         let dirty = self.segment_index(first_dirty).min(active);
@@ -88,7 +89,7 @@ impl Log {
         })
     }
 
-    /// Begins a compaction of what [`Log::compactable`] has found.
+    /// Starts a compaction of the range returned by [`Log::compactable`].
     pub fn compaction(&self, what: &Compactable) -> Result<Compaction, LogError> {
         self.check_fence()?;
         let closed = &self.segments[..self.segments.len() - 1];
@@ -102,7 +103,7 @@ impl Log {
             cuts: self.cuts,
             first_dirty: what.first_dirty,
             sources: sources.map(|(i, s)| Source { base: s.base, end: self.end_of(i), size: s.size }).collect(),
-            // The marker of a transaction may stand in a later segment than its records.
+            // A transaction's marker may be in a later segment than its records.
             txn_indexes: self.segments.iter().filter(|s| s.has_aborted).map(|s| s.path(FileKind::TxnIndex)).collect(),
             producers: producers.collect::<HashMap<_, _>>(),
             extra_retention_ms: 0,

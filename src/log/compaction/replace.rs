@@ -1,7 +1,7 @@
-//! Rewritten segments in the place of those that they were written from.
+//! Replaces segments with their cleaned version.
 //!
-//! The order of the names makes each step survive a kill (`LocalLog.replaceSegments`): a start removes files named `.cleaned`,
-//! and finishes what is named `.swap` (`open::finish_swaps`).
+//! The order of the renames makes each step crash-safe (`LocalLog.replaceSegments`): recovery deletes `.cleaned` files
+//! and completes the swap of `.swap` files (`open::finish_swaps`).
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -14,15 +14,15 @@ use crate::handle::Log;
 use crate::segment::Segment;
 use logbus_model::TimestampMs;
 
-/// A segment that stands, durable, beside the ones whose place it is to take.
+/// A cleaned segment, synced to disk next to the segments that it will replace.
 #[derive(Debug)]
 pub struct Rewritten {
     pub(super) dir: Arc<Path>,
     pub(super) cuts: u64,
     pub(super) sources: Vec<Source>,
-    /// Bytes of its `.log` file.
+    /// Size of its `.log` file.
     pub(super) size: u64,
-    /// Its files: none where nothing changed.
+    /// The files that were written. Empty if nothing changed.
     pub(super) kinds: Vec<FileKind>,
     pub(super) has_aborted: bool,
     /// Whether a transaction marker was removed or given a delete horizon.
@@ -30,23 +30,23 @@ pub struct Rewritten {
 }
 
 impl Rewritten {
-    /// Whether it is what stands there already.
+    /// Returns whether cleaning left the source segment unchanged.
     pub(super) const fn is_as_before(&self) -> bool {
         self.kinds.is_empty()
     }
 }
 
-/// A file that gets another name.
+/// One rename step of a swap.
 #[derive(Debug)]
 pub(super) struct Rename {
     pub(super) from: PathBuf,
     pub(super) to: PathBuf,
-    /// It is of the segments that go.
+    /// Whether the file belongs to a segment that is being replaced.
     is_old: bool,
 }
 
 impl Rewritten {
-    /// How the segment takes its place, step by step.
+    /// Returns the renames that swap the segment in, in order.
     pub(super) fn renames(&self) -> Vec<Rename> {
         let base = self.sources[0].base;
         let named = |base, kind, suffix: &str| self.dir.join(segment_file_name(base, kind) + suffix);
@@ -55,7 +55,8 @@ impl Rewritten {
             self.kinds.iter().copied().map(rename)
         };
         let gone = self.sources.iter().flat_map(|source| {
-            // Producers go on from the snapshot at its beginning; those between are of no use to anybody.
+            // Keep the producer snapshot at the base offset, where a replay starts. The ones in between are no longer
+            // useful.
             let is_first = source.base == base;
             let kinds = FileKind::ALL.into_iter().filter(move |kind| !(is_first && *kind == FileKind::Snapshot));
             kinds.map(|kind| Rename {
@@ -71,18 +72,19 @@ impl Rewritten {
 impl Drop for Rewritten {
     fn drop(&mut self) {
         for kind in &self.kinds {
-            // Those that took their place have other names by now.
+            // Files that were swapped in have already been renamed.
             let _ = fs::remove_file(cleaned(&self.dir, self.sources[0].base, *kind));
         }
     }
 }
 
 impl Log {
-    /// Puts a rewritten segment in the place of its sources. Whether it could: not if one of them is gone, or was cut, or
-    /// the log lives elsewhere by now. Reads that are under way go on in the old files.
+    /// Replaces the source segments with the cleaned segment. Reads in progress continue on the old files.
+    ///
+    /// Returns `false` if a source segment was deleted or truncated, or if the log has moved to another directory.
     ///
     /// # Errors
-    /// [`LogError`]; the log is fenced then, and a start finishes or undoes what was begun.
+    /// [`LogError`]. The log is then fenced, and recovery completes or rolls back the swap.
     pub fn replace(&mut self, rewritten: &Rewritten, now: TimestampMs) -> Result<bool, LogError> {
         self.check_fence()?;
         let sources = &rewritten.sources;
@@ -112,14 +114,14 @@ impl Log {
             match fs::rename(&from, &to) {
                 Ok(()) if is_old => self.retired.push_back((due, to)),
                 Ok(()) => {}
-                // Not every segment has every index.
+                // A segment may lack some index files.
                 Err(e) if is_old && e.kind() == std::io::ErrorKind::NotFound => {}
                 Err(e) => return Err(e).at("rename", &from),
             }
         }
         let mut segment = Segment::new(Arc::clone(&self.dir), rewritten.sources[0].base, rewritten.size, now);
         segment.has_aborted = rewritten.has_aborted;
-        // Every batch was looked at.
+        // The cleaner has verified every batch.
         segment.unchecked = 0..0;
         self.segments.splice(range, [segment]);
         Ok(())

@@ -1,4 +1,4 @@
-//! What compaction leaves of a batch (`Cleaner.cleanInto`, `MemoryRecords.filterTo`).
+//! Decides which records of a batch compaction retains (`Cleaner.cleanInto`, `MemoryRecords.filterTo`).
 
 use std::collections::HashMap;
 use std::ops::Range;
@@ -11,16 +11,16 @@ use logbus_wire::batch::{
 };
 use logbus_wire::compression::DEFAULT_DECOMPRESSED_LIMIT;
 
-/// What a producer is remembered by, so that it can go on where it was.
+/// The last record of an active producer, whose batch must be retained to preserve the producer state.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum LastOf {
     /// The last offset of its last data batch.
     Data(Offset),
-    /// A marker, as its last transaction in this epoch left no batch.
+    /// A marker with this epoch, because the producer's last transaction wrote no data batch.
     Marker(ProducerEpoch),
 }
 
-/// What holds for every batch of one run.
+/// The inputs that are the same for every batch of one compaction.
 #[derive(Debug)]
 pub(super) struct Retention<'a> {
     pub(super) keys: &'a KeyOffsets,
@@ -32,18 +32,18 @@ pub(super) struct Retention<'a> {
     pub(super) delete_retention_ms: i64,
 }
 
-/// What becomes of a batch.
+/// The result of filtering a batch.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum Left {
-    /// It stays as it is.
+    /// The batch is kept unchanged.
     All,
-    /// This stands in its place.
+    /// The batch is replaced with these bytes.
     Some(Vec<u8>),
-    /// It goes.
+    /// The batch is deleted.
     Nothing,
 }
 
-/// Memory that one batch leaves to the next.
+/// Buffers that are reused between batches.
 #[derive(Debug, Default)]
 pub(super) struct Scratch {
     body: Vec<u8>,
@@ -51,7 +51,7 @@ pub(super) struct Scratch {
 }
 
 impl Retention<'_> {
-    /// Judges the next batch of the log.
+    /// Filters the next batch of the log.
     ///
     /// # Errors
     /// [`BatchError`] if its records cannot be read.
@@ -67,7 +67,7 @@ impl Retention<'_> {
         let ends_nothing = match header.is_control() {
             true => match RecordsIter::new(header, body).next() {
                 Some(record) => transactions.ends_nothing(header, ControlRecordType::from_key(record?.key)?),
-                // Its record went before.
+                // An earlier compaction removed its record.
                 None => true,
             },
             false => false,
@@ -95,8 +95,8 @@ impl Retention<'_> {
                 true => BatchRewriter::new(header, None).finish().map(Left::Some),
             };
         }
-        // A tombstone's retention starts with the pass that removes the key's older records. If the key table filled up
-        // before this batch, that is a later pass.
+        // A tombstone's retention starts with the pass that removes the key's older records. If the offset map filled
+        // up before this batch, that is a later pass.
         let is_compacted = header.next_offset() <= self.keys.end();
         let begins_to_go = (has_tombstone || ends_nothing) && is_compacted && header.delete_horizon().is_none();
         if kept.len() == count && !begins_to_go {
@@ -109,18 +109,18 @@ impl Retention<'_> {
         left.finish().map(Left::Some)
     }
 
-    /// Whether a record stays: the last of its key, and no tombstone that was there for long enough.
+    /// Returns whether a record is retained: it is the latest for its key and not an expired tombstone.
     fn stays(&self, record: &Record<'_>, is_over: bool) -> bool {
         if record.offset >= self.keys.end() {
             return true;
         }
-        // Topics that were not compacted before may have records without key.
+        // A topic that was not always compacted may have records without a key.
         let Some(key) = record.key else { return false };
         (record.value.is_some() || !is_over) && self.keys.is_last(key, record.offset)
     }
 
-    /// Whether the header of a batch must stay, though no record does: its producer goes on from there, or the log's end is
-    /// told by it.
+    /// Returns whether the header of an empty batch must be kept, to preserve its producer's state or the log end
+    /// offset.
     fn is_needed(&self, header: &BatchHeader) -> bool {
         let is_last = match self.producers.get(&header.producer_id).filter(|_| header.has_producer_id()) {
             Some(LastOf::Data(offset)) => header.last_offset() == *offset,

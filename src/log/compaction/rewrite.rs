@@ -1,6 +1,7 @@
-//! The long part of a compaction, which needs no lock: reading the log, and writing what stays of it.
+//! The slow part of a compaction, which needs no lock: reads the log and writes the retained records.
 //!
-//! It and `replace` name each other: they are the two halves of one compaction, and agree on its files.
+//! This module and `replace` depend on each other, because they are two halves of one compaction and share its file
+//! names.
 
 use std::collections::HashMap;
 use std::fs::{self, File};
@@ -25,7 +26,7 @@ use logbus_model::{Offset, ProducerId, TimestampMs};
 use logbus_wire::batch::{BatchHeader, ControlRecordType, RecordsIter, compute_crc, decompressed};
 use logbus_wire::compression::DEFAULT_DECOMPRESSED_LIMIT;
 
-/// What a topic asks of compaction.
+/// The compaction configs of a topic.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub struct CompactionRules {
     /// `min.cleanable.dirty.ratio`.
@@ -38,16 +39,16 @@ pub struct CompactionRules {
     pub delete_retention_ms: i64,
 }
 
-/// A segment that is to be gone through.
+/// A segment to be cleaned.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Source {
     pub(super) base: Offset,
-    /// Base of the next one.
+    /// Base offset of the next segment.
     pub(super) end: Offset,
     pub(super) size: u64,
 }
 
-/// A compaction of one log, as the log stood when it began.
+/// A compaction of one log, based on the log's state when the compaction started.
 #[derive(Debug)]
 pub struct Compaction {
     pub(super) dir: Arc<Path>,
@@ -61,23 +62,23 @@ pub struct Compaction {
     pub(super) extra_retention_ms: i64,
 }
 
-/// What a compaction came to.
+/// The result of a compaction.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Compacted {
-    /// Everything below is compacted now.
+    /// The new cleaner checkpoint: everything below it is compacted.
     pub end: Offset,
-    /// Keys of the new part.
+    /// Number of keys in the dirty range.
     pub keys: usize,
-    /// Bytes of the segments that were gone through.
+    /// Size of the segments before cleaning.
     pub before: u64,
-    /// Bytes of those that stand in their place.
+    /// Size of the segments after cleaning.
     pub after: u64,
 }
 
-/// Hears of each piece that is read or written, in bytes, and says whether to go on.
+/// A callback that receives the size of each chunk read or written, and returns whether to continue.
 type Pace<'a> = &'a mut dyn FnMut(usize) -> bool;
 
-/// Goes through the batches of a segment; whether all were wanted.
+/// A callback that receives each batch of a segment, and returns whether to continue.
 type Visit<'a> = &'a mut dyn FnMut(&LogEntry, &[u8]) -> Result<bool, LogError>;
 
 impl Compaction {
@@ -87,11 +88,13 @@ impl Compaction {
         self.extra_retention_ms = MAX_REPLICA_WAIT_MS;
     }
 
-    /// Goes through the log, and has `replace` put what is left of each group of segments in its place. `None` when `pace`
-    /// or `replace` said that it is over: what is in place by then stays.
+    /// Cleans the log, calling `replace` with the result for each group of segments.
+    ///
+    /// Returns `None` if `pace` or `replace` aborts the compaction by returning `false`. Groups that were already
+    /// replaced stay replaced.
     ///
     /// # Errors
-    /// [`LogError::Corrupt`] if a batch is not what was written; [`LogError::Io`].
+    /// [`LogError::Corrupt`] if a batch is corrupt, or [`LogError::Io`].
     pub fn run(
         &self,
         keys: &mut KeyOffsets,
@@ -131,7 +134,7 @@ impl Compaction {
         Ok(all)
     }
 
-    /// Learns where each key of the new part stands last, as far as there is memory for.
+    /// Builds the offset map of the dirty range, until the map is full. Returns `false` if `pace` aborted it.
     fn learn(&self, keys: &mut KeyOffsets, aborted: Vec<AbortedTxn>, pace: Pace<'_>) -> Result<bool, LogError> {
         keys.begin(self.first_dirty);
         let new = self.sources.partition_point(|source| source.end <= self.first_dirty);
@@ -176,7 +179,7 @@ impl Compaction {
         Ok(true)
     }
 
-    /// Segments up to `end` that go into one together, as far as it would hold them.
+    /// Groups the segments below `end` so that each group fits into one segment.
     fn groups(&self, end: Offset) -> Vec<Range<usize>> {
         let entries = self.config.max_offset_entries().min(self.config.max_time_entries()) as u64;
         let most = self.config.segment_bytes.min(entries * u64::from(self.config.index_interval_bytes.max(1)));
@@ -216,7 +219,8 @@ impl Compaction {
             modified = modified.max(fs::metadata(&path).and_then(|file| file.modified()).ok());
             let mut written = 0;
             let went_on = each_batch(&path, source, pace, &mut |entry, bytes| {
-                // What is older than magic 2 stays: Kafka rewrites it, logbus has no way to write it.
+                // Messages older than magic 2 are kept unchanged. Kafka rewrites them, but logbus cannot write that
+                // format.
                 let left = match &entry.header {
                     None => Left::All,
                     Some(header) => retention
@@ -247,7 +251,8 @@ impl Compaction {
     }
 }
 
-/// Hands each batch of a segment on, after a look at its checksum. Whether neither `pace` nor `visit` ended that.
+/// Verifies the CRC of each batch of a segment and passes the batch to `visit`. Returns `false` if `pace` or `visit`
+/// stopped early.
 fn each_batch(path: &Path, source: &Source, pace: Pace<'_>, visit: Visit<'_>) -> Result<bool, LogError> {
     if source.size == 0 {
         return Ok(true);
@@ -260,7 +265,10 @@ fn each_batch(path: &Path, source: &Source, pace: Pace<'_>, visit: Visit<'_>) ->
             Step::Entry(entry) => entry,
             Step::End => return Ok(true),
             Step::Torn(reason) => {
-                return Err(LogError::corrupt(path, format!("no batch at position {}: {reason}", scanner.position())));
+                return Err(LogError::corrupt(
+                    path,
+                    format!("no valid batch at position {}: {reason}", scanner.position()),
+                ));
             }
         };
         if entry.end() - told >= SCAN_CHUNK as u64 || entry.end() == source.size {
@@ -271,7 +279,7 @@ fn each_batch(path: &Path, source: &Source, pace: Pace<'_>, visit: Visit<'_>) ->
         }
         let bytes = scanner.whole(&entry, &mut large)?;
         if entry.header.is_some_and(|header| compute_crc(bytes) != header.crc) {
-            return Err(damaged(path, &entry, "its checksum does not match"));
+            return Err(damaged(path, &entry, "CRC mismatch"));
         }
         if !visit(&entry, bytes)? {
             return Ok(false);
@@ -281,20 +289,20 @@ fn each_batch(path: &Path, source: &Source, pace: Pace<'_>, visit: Visit<'_>) ->
 
 fn damaged(path: &Path, entry: &LogEntry, reason: &str) -> LogError {
     let (position, offset) = (entry.position, entry.base_offset);
-    LogError::corrupt(path, format!("the batch at position {position}, offset {offset}, is damaged: {reason}"))
+    LogError::corrupt(path, format!("invalid batch at position {position}, offset {offset}: {reason}"))
 }
 
-/// A segment that is written beside those whose place it will take.
+/// Writes a cleaned segment next to the segments that it will replace.
 struct Output {
     dir: Arc<Path>,
     base: Offset,
-    /// Its indexes, as they grow.
+    /// Holds the indexes while they are built.
     segment: Segment,
     file: File,
     path: PathBuf,
     interval: u32,
     buffer: Vec<u8>,
-    /// Where the next batch will stand.
+    /// Position of the next batch.
     position: u64,
     is_changed: bool,
     changes_markers: bool,
@@ -322,7 +330,7 @@ impl Output {
         })
     }
 
-    /// Appends a batch that stands, whole or in part, for `entry`. Gives its bytes.
+    /// Appends `batch`, which is all or part of `entry`. Returns its size.
     fn push(&mut self, entry: &LogEntry, batch: &[u8]) -> Result<usize, LogError> {
         let header = entry.header.and_then(|_| BatchHeader::parse(batch).ok());
         let max_timestamp = header.map_or(entry.max_timestamp, |header| header.max_timestamp);
@@ -343,7 +351,7 @@ impl Output {
         Ok(())
     }
 
-    /// Makes the segment durable, under names that no start takes for the log's.
+    /// Syncs the segment under `.cleaned` names, which recovery does not load.
     fn finish(
         mut self,
         compaction: &Compaction,
@@ -353,8 +361,8 @@ impl Output {
     ) -> Result<Rewritten, LogError> {
         self.write_out()?;
         if let Some(modified) = modified {
-            // Where records bear no time, that of their file is their age.
-            self.file.set_modified(modified).at("date", &self.path)?;
+            // If records have no timestamps, retention uses the file's modification time.
+            self.file.set_modified(modified).at("set the modification time of", &self.path)?;
         }
         self.file.sync_all().at("sync", &self.path)?;
         let (offsets, times) = self.segment.scanned_indexes();
@@ -377,7 +385,7 @@ impl Output {
         Ok(self.told(compaction, sources, kinds, has_aborted))
     }
 
-    /// Nothing was to go: what was written goes itself.
+    /// Discards the written file, because no record was removed.
     fn unchanged(self, compaction: &Compaction, sources: &[Source]) -> Rewritten {
         self.told(compaction, sources, Vec::new(), false)
     }
@@ -398,13 +406,13 @@ impl Output {
 impl Drop for Output {
     fn drop(&mut self) {
         if !self.is_done {
-            // What cannot be removed now, a start removes.
+            // Recovery deletes any file that cannot be deleted now.
             FileKind::ALL.into_iter().for_each(|kind| drop(fs::remove_file(cleaned(&self.dir, self.base, kind))));
         }
     }
 }
 
-/// The name of a segment's file while a compaction writes it.
+/// Returns the path of a segment file while a compaction is writing it.
 pub(super) fn cleaned(dir: &Path, base: Offset, kind: FileKind) -> PathBuf {
     dir.join(format!("{}.cleaned", segment_file_name(base, kind)))
 }

@@ -1,4 +1,5 @@
-//! Any history of keyed records and transactions, compacted at any time, against what a table of the last values says.
+//! Compacts random histories of keyed records and transactions, and compares the result with a table of the latest
+//! values.
 
 mod deletion;
 
@@ -19,7 +20,7 @@ const HOLD_TOMBSTONES_MS: i64 = 1_000;
 
 #[derive(Clone, Debug)]
 enum Step {
-    /// Records of some keys, each with a value or a tombstone, by a producer's transaction or by nobody.
+    /// Appends a value or a tombstone for each key, in a producer's transaction or without a producer.
     Append {
         keys: Vec<(u8, bool)>,
         producer: Option<usize>,
@@ -67,7 +68,7 @@ pub(super) const RULES: CompactionRules = CompactionRules {
     delete_retention_ms: HOLD_TOMBSTONES_MS,
 };
 
-/// Compacts what there is, and gives up to where.
+/// Compacts the cleanable range and returns the new cleaner checkpoint.
 pub(super) fn compact(log: &mut Log, done: Offset, memory: usize, now: TimestampMs) -> Offset {
     let what = log.compactable(done, log.end_offset(), 0, now).unwrap();
     if what.dirty_bytes == 0 {
@@ -81,7 +82,7 @@ pub(super) fn compact(log: &mut Log, done: Offset, memory: usize, now: Timestamp
     compacted.end
 }
 
-/// A record as readers of committed ones see it: offset, key, value.
+/// A record as a `read_committed` consumer sees it: offset, key and value.
 pub(super) type Seen = (i64, u8, Option<Vec<u8>>);
 
 pub(super) fn committed(log: &Log) -> Vec<Seen> {
@@ -134,7 +135,7 @@ struct Producers {
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(60))]
     #[test]
-    fn the_last_value_of_each_key_stays_and_nothing_that_was_aborted(steps in proptest::collection::vec(step(), 1..120)) {
+    fn keeps_the_latest_committed_value_of_each_key(steps in proptest::collection::vec(step(), 1..120)) {
         let dir = tempfile::tempdir().unwrap();
         let mut log = open(dir.path(), config());
         let (mut now, mut done, mut all) = (NOW, Offset::ZERO, Vec::<Seen>::new());
@@ -194,7 +195,7 @@ proptest! {
             let expected: Vec<Seen> = all.iter().filter(|(offset, ..)| *offset < stable).cloned().collect();
             let seen = committed(&log);
             prop_assert_eq!(last_values(&seen), last_values(&expected));
-            prop_assert!(seen.iter().all(|one| expected.binary_search(one).is_ok()), "nothing is there that was not");
+            prop_assert!(seen.iter().all(|one| expected.binary_search(one).is_ok()), "the log has a record that was never committed");
             for id in 0..3 {
                 let known = log.producer_states().get(ProducerId(id)).map(|entry| entry.next_sequence().0);
                 prop_assert!(known.is_none_or(|next| next == producers.sequences[id as usize]), "{:?}", known);
@@ -210,7 +211,7 @@ pub(super) fn keyed(key: u8, n: usize) -> Vec<u8> {
     builder.build().unwrap()
 }
 
-/// Sixty records of five keys, in many segments.
+/// Appends sixty records with five keys, across many segments.
 pub(super) fn fill(log: &mut Log) {
     for n in 0..60 {
         append(log, &keyed((n % 5) as u8, n));
@@ -225,7 +226,7 @@ fn copy(from: &Path, to: &Path) {
 }
 
 #[test]
-fn a_kill_between_any_two_steps_of_a_replacement_costs_no_record() {
+fn a_kill_at_any_step_of_a_swap_loses_no_record() {
     let dir = tempfile::tempdir().unwrap();
     let mut log = open(dir.path(), config());
     fill(&mut log);
@@ -241,7 +242,7 @@ fn a_kill_between_any_two_steps_of_a_replacement_costs_no_record() {
             copy(dir.path(), copied.path());
             for step in rewritten.renames().into_iter().take(killed_after) {
                 let at = |path: &Path| copied.path().join(path.file_name().unwrap());
-                // Not every segment has every index.
+                // A segment may lack some index files.
                 let _ = fs::rename(at(&step.from), at(&step.to));
             }
             let (found, _) = reopen(copied.path(), config(), CLEAN);
@@ -258,7 +259,7 @@ fn a_kill_between_any_two_steps_of_a_replacement_costs_no_record() {
 }
 
 #[test]
-fn a_log_that_was_cut_or_lost_a_segment_meanwhile_is_left_as_it_is() {
+fn compaction_aborts_after_a_truncation_or_segment_deletion() {
     let dir = tempfile::tempdir().unwrap();
     let mut log = open(dir.path(), config());
     fill(&mut log);
@@ -284,7 +285,7 @@ fn a_log_that_was_cut_or_lost_a_segment_meanwhile_is_left_as_it_is() {
 }
 
 #[test]
-fn damage_ends_a_compaction_and_is_named() {
+fn compaction_fails_on_a_corrupt_batch_and_reports_its_offset() {
     let dir = tempfile::tempdir().unwrap();
     let mut log = open(dir.path(), config());
     fill(&mut log);

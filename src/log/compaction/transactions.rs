@@ -1,5 +1,6 @@
-//! Transactions, as one who reads a log from its beginning meets them: what was aborted goes, and a marker stays as long as
-//! there is anything that it ends (`CleanedTransactionMetadata`).
+//! Tracks transactions while a log is read from its start (`CleanedTransactionMetadata`).
+//!
+//! Aborted records are removed. A marker is kept for as long as any batch of its transaction remains.
 
 use std::collections::{HashMap, HashSet};
 
@@ -7,26 +8,26 @@ use crate::txn_index::AbortedTxn;
 use logbus_model::ProducerId;
 use logbus_wire::batch::{BatchHeader, ControlRecordType};
 
-/// The transactions of a log up to a batch.
+/// The transaction state at the current batch.
 #[derive(Debug, Default)]
 pub(super) struct Transactions {
-    /// Aborted ones that were not met yet, the first last.
+    /// Aborted transactions that have not been reached yet, in reverse order.
     aborted: Vec<AbortedTxn>,
-    /// Aborted ones that are open here; whether a batch of theirs is left.
+    /// Aborted transactions that are open at this point, and whether any of their batches remains.
     ongoing_aborted: HashMap<ProducerId, (AbortedTxn, bool)>,
     ongoing_committed: HashSet<ProducerId>,
-    /// Those whose marker was met and of which batches are left: what the index is to name.
+    /// Aborted transactions that have ended and still have batches. They go into the new transaction index.
     left: Vec<AbortedTxn>,
 }
 
 impl Transactions {
-    /// With the aborted transactions of the log, by whatever order.
+    /// Creates the state from the log's aborted transactions, in any order.
     pub(super) fn new(mut aborted: Vec<AbortedTxn>) -> Transactions {
         aborted.sort_by_key(|txn| std::cmp::Reverse((txn.first_offset, txn.producer_id)));
         Transactions { aborted, ..Transactions::default() }
     }
 
-    /// Takes a data batch. Whether it was aborted.
+    /// Processes a data batch. Returns whether it was aborted.
     pub(super) fn is_aborted(&mut self, batch: &BatchHeader) -> bool {
         if !batch.is_transactional() {
             return false;
@@ -40,7 +41,7 @@ impl Transactions {
         false
     }
 
-    /// Takes a control batch. Whether it ends nothing that is left.
+    /// Processes a control batch. Returns whether it can be discarded, because no batch of its transaction remains.
     pub(super) fn ends_nothing(&mut self, batch: &BatchHeader, kind: ControlRecordType) -> bool {
         self.meet(batch);
         match kind {
@@ -56,7 +57,7 @@ impl Transactions {
         }
     }
 
-    /// Takes the aborted transactions that ended since this was asked last, and of which batches were left.
+    /// Returns the aborted transactions that have ended since the last call and still have batches.
     pub(super) fn take_left(&mut self) -> Vec<AbortedTxn> {
         std::mem::take(&mut self.left)
     }

@@ -1,4 +1,4 @@
-//! Replacing a file so that after a crash either the old or the new content stands, never a part.
+//! Atomic file replacement: after a crash, a file has either its old or its new content.
 
 use std::fs::{self, File, OpenOptions};
 use std::io::Write;
@@ -11,7 +11,7 @@ use crate::open_files::OPEN_FILES;
 /// Writes `content` to `<path>.tmp`, syncs it, renames it to `path` and syncs the directory.
 ///
 /// # Errors
-/// [`LogError::Io`]; the old content stands unless the last step failed.
+/// [`LogError::Io`]. The old content is kept unless the last step failed.
 pub fn write_atomically(path: &Path, content: &[u8]) -> Result<(), LogError> {
     let mut tmp = path.as_os_str().to_owned();
     tmp.push(".tmp");
@@ -24,11 +24,13 @@ pub fn write_atomically(path: &Path, content: &[u8]) -> Result<(), LogError> {
     path.parent().map_or(Ok(()), sync_dir)
 }
 
-/// Writes `content` over that of a file which is there, for the hour in which there is no room for a second one. Only for text
-/// of less than a sector, where blanks at the end mean nothing: a crash leaves the old or the new content of such a one.
+/// Overwrites an existing file in place, for use when the disk is too full for a temporary file.
+///
+/// This is atomic only for content smaller than a sector. The content is padded with spaces, so the format must ignore
+/// trailing spaces.
 ///
 /// # Errors
-/// [`LogError::Io`]; also if the file is not there.
+/// [`LogError::Io`], also if the file does not exist.
 pub fn write_over(path: &Path, content: &[u8]) -> Result<(), LogError> {
     let file = OPEN_FILES.with_room(|| OpenOptions::new().write(true).open(path)).at("open", path)?;
     let mut content = content.to_vec();
@@ -38,11 +40,11 @@ pub fn write_over(path: &Path, content: &[u8]) -> Result<(), LogError> {
     file.sync_all().at("sync", path)
 }
 
-/// Writes `content` to `<path>.tmp` and renames it to `path`. Whoever reads it finds the old or the new content as long as the
-/// system runs; after a crash of the system there may be neither.
+/// Writes `content` to `<path>.tmp` and renames it to `path`, without syncing. Readers see the old or the new content
+/// while the system is up. A system crash may lose both.
 ///
 /// # Errors
-/// [`LogError::Io`]; the old content stands.
+/// [`LogError::Io`]. The old content is kept.
 pub fn replace_unsynced(path: &Path, content: &[u8]) -> Result<(), LogError> {
     let mut tmp = path.as_os_str().to_owned();
     tmp.push(".tmp");
@@ -51,26 +53,27 @@ pub fn replace_unsynced(path: &Path, content: &[u8]) -> Result<(), LogError> {
     fs::rename(tmp, path).at("rename to", path)
 }
 
-/// The same where there is no room for a second file: a crash may leave a mixture. Only for what can be found out again.
+/// Overwrites a file in place without syncing, for use when the disk is full. A crash may leave mixed content, so use
+/// it only for data that can be rebuilt.
 ///
 /// # Errors
-/// [`LogError::Io`]; also if the file is not there.
+/// [`LogError::Io`], also if the file does not exist.
 pub fn write_over_unsynced(path: &Path, content: &[u8]) -> Result<(), LogError> {
     let file = OPEN_FILES.with_room(|| OpenOptions::new().write(true).open(path)).at("open", path)?;
     file.write_all_at(content, 0).at("write to", path)?;
     file.set_len(content.len() as u64).at("resize", path)
 }
 
-/// Removes what could not be written whole: where a disk is full, its part would keep it so.
+/// Removes the temporary file if the write failed, so that it does not keep a full disk full.
 fn or_without(tmp: &Path, written: Result<(), LogError>) -> Result<(), LogError> {
     if written.is_err() {
-        // The first fault is the one to tell.
+        // The write error is the one to report.
         let _ = fs::remove_file(tmp);
     }
     written
 }
 
-/// Syncs a directory: makes names created, renamed or removed in it durable.
+/// Syncs a directory, which makes file creations, renames and removals in it durable.
 pub fn sync_dir(dir: &Path) -> Result<(), LogError> {
     // A bare file name has the empty path as its parent.
     let dir = if dir.as_os_str().is_empty() { Path::new(".") } else { dir };

@@ -10,25 +10,25 @@ use crate::error::{IoContext, LogError};
 use crate::open_files::OPEN_FILES;
 use logbus_model::{LeaderEpoch, Offset, TopicName, TopicPartition};
 
-/// Offsets up to which every log of the directory was flushed.
+/// The checkpoint of the offsets up to which each log was flushed.
 pub const RECOVERY_POINT_CHECKPOINT: &str = "recovery-point-offset-checkpoint";
-/// High watermarks.
+/// The checkpoint of high watermarks.
 pub const REPLICATION_OFFSET_CHECKPOINT: &str = "replication-offset-checkpoint";
-/// Offsets up to which logs were compacted.
+/// The checkpoint of the offsets up to which each log was compacted.
 pub const CLEANER_OFFSET_CHECKPOINT: &str = "cleaner-offset-checkpoint";
-/// Log start offsets that lie above the first segment's base.
+/// The checkpoint of log start offsets that are above the first segment's base offset.
 pub const LOG_START_OFFSET_CHECKPOINT: &str = "log-start-offset-checkpoint";
 
-/// Splits a checkpoint's text into the fields of each entry; wrong version, count or field number is an error.
+/// Splits a checkpoint into the fields of each entry. Fails on a wrong version, entry count or field count.
 fn entries<const N: usize>(text: &str) -> Result<Vec<[&str; N]>, String> {
     let mut lines = text.lines();
     match lines.next().map(str::trim) {
         Some("0") => {}
-        Some(version) => return Err(format!("version `{version}` is not known, expected 0")),
+        Some(version) => return Err(format!("unknown version `{version}`, expected 0")),
         None => return Err("the file is empty".to_owned()),
     }
-    let count = lines.next().ok_or("the count is missing")?.trim();
-    let count: usize = count.parse().map_err(|_| format!("`{count}` is not a count"))?;
+    let count = lines.next().ok_or("the entry count is missing")?.trim();
+    let count: usize = count.parse().map_err(|_| format!("invalid entry count `{count}`"))?;
     let mut found = Vec::new();
     for line in lines.filter(|line| !line.is_empty()) {
         let mut fields = line.split_ascii_whitespace();
@@ -41,11 +41,15 @@ fn entries<const N: usize>(text: &str) -> Result<Vec<[&str; N]>, String> {
         }
         found.push(entry);
     }
-    if found.len() == count { Ok(found) } else { Err(format!("{count} entries announced, {} found", found.len())) }
+    if found.len() == count {
+        Ok(found)
+    } else {
+        Err(format!("the entry count is {count}, but the file has {}", found.len()))
+    }
 }
 
 fn number<T: std::str::FromStr>(text: &str) -> Result<T, String> {
-    text.parse().map_err(|_| format!("`{text}` is not a number in range"))
+    text.parse().map_err(|_| format!("invalid number `{text}`"))
 }
 
 /// Parses `<topic> <partition> <offset>` lines.
@@ -67,7 +71,8 @@ pub fn render_offsets<'a>(offsets: impl ExactSizeIterator<Item = (&'a TopicParti
     text
 }
 
-/// Reads an offset checkpoint. A missing file has no entries, nor has an empty one, which Kafka creates at startup.
+/// Reads an offset checkpoint. A missing file has no entries. Neither does an empty file, which Kafka creates at
+/// startup.
 ///
 /// # Errors
 /// [`LogError`] if it cannot be read or is malformed.
@@ -98,7 +103,7 @@ pub fn render_leader_epochs(epochs: &[(LeaderEpoch, Offset)]) -> String {
     text
 }
 
-/// Reads a `leader-epoch-checkpoint`; a missing file is an empty one.
+/// Reads a `leader-epoch-checkpoint`. A missing file has no entries.
 ///
 /// # Errors
 /// [`LogError`] if it cannot be read or is malformed.
@@ -109,9 +114,11 @@ pub fn read_leader_epochs(path: &Path) -> Result<Vec<(LeaderEpoch, Offset)>, Log
     }
 }
 
-/// Replaces a `leader-epoch-checkpoint`, without a sync: the batches say the same, and whoever makes them durable makes it
-/// durable with them. On a full disk it is written over, so that a term can begin there: a start that finds a damaged one reads
-/// the batches.
+/// Replaces a `leader-epoch-checkpoint` without syncing. The batches hold the same information, and a flush syncs the
+/// file together with them.
+///
+/// On a full disk the file is overwritten in place, so that a new epoch can still start. Recovery rebuilds a corrupt
+/// file from the batches.
 pub fn write_leader_epochs(path: &Path, epochs: &[(LeaderEpoch, Offset)]) -> Result<(), LogError> {
     let text = render_leader_epochs(epochs);
     match replace_unsynced(path, text.as_bytes()) {
@@ -120,7 +127,7 @@ pub fn write_leader_epochs(path: &Path, epochs: &[(LeaderEpoch, Offset)]) -> Res
     }
 }
 
-/// Reads a file of text; `None` if it is not there. Bytes that are no text are damage, and no fault of the disk.
+/// Reads a text file, or returns `None` if it does not exist. Invalid UTF-8 counts as corruption, not as an I/O error.
 pub(crate) fn read(path: &Path) -> Result<Option<String>, LogError> {
     match OPEN_FILES.with_room(|| fs::read(path)) {
         Ok(bytes) => String::from_utf8(bytes).map(Some).map_err(|e| LogError::corrupt(path, e.to_string())),
@@ -135,7 +142,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn bytes_that_are_no_text_are_damage_and_no_fault_of_the_disk() {
+    fn invalid_utf8_is_corruption_not_an_io_error() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join(LEADER_EPOCH_FILE);
         fs::write(&path, b"0\n1\n\xb0 0\n").unwrap();
@@ -168,11 +175,11 @@ mod tests {
     }
 
     #[test]
-    fn a_wrong_version_count_or_line_is_an_error_that_says_so() {
+    fn reports_a_wrong_version_count_or_line() {
         assert_eq!(parse_offsets("0\n0\n"), Ok(BTreeMap::new()));
         assert!(parse_offsets("").unwrap_err().contains("empty"));
         assert!(parse_offsets("1\n0\n").unwrap_err().contains("version"));
-        assert!(parse_offsets("0\n2\nt 0 1\n").unwrap_err().contains("2 entries announced, 1 found"));
+        assert!(parse_offsets("0\n2\nt 0 1\n").unwrap_err().contains("the entry count is 2, but the file has 1"));
         assert!(parse_offsets("0\n1\nt 0\n").unwrap_err().contains("malformed"));
         assert!(parse_leader_epochs("0\n1\n0 0 0\n").unwrap_err().contains("malformed"));
         assert!(parse_leader_epochs("0\n1\n0 x\n").unwrap_err().contains("number"));

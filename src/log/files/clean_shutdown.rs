@@ -1,4 +1,5 @@
-//! The mark of a clean stop: present, every log of the directory was closed and flushed (`CleanShutdownFileHandler`).
+//! The clean shutdown file. If it exists, every log in the directory was flushed and closed
+//! (`CleanShutdownFileHandler`).
 
 use std::fs;
 use std::path::Path;
@@ -6,17 +7,17 @@ use std::path::Path;
 use super::{sync_dir, write_atomically};
 use crate::error::{IoContext, LogError};
 
-/// The mark's file name.
+/// The name of the clean shutdown file.
 pub const CLEAN_SHUTDOWN_FILE: &str = ".kafka_cleanshutdown";
 
-/// Writes the mark, with the broker's epoch.
+/// Writes the clean shutdown file with the broker epoch.
 pub fn write_clean_shutdown(log_dir: &Path, broker_epoch: i64) -> Result<(), LogError> {
     let content = format!("{{\"version\":0,\"brokerEpoch\":{broker_epoch}}}");
     write_atomically(&log_dir.join(CLEAN_SHUTDOWN_FILE), content.as_bytes())
 }
 
-/// Removes the mark and says whether it was there, with the broker epoch in it, -1 if that is not readable
-/// (older brokers left the file empty). Call before the first log is opened.
+/// Removes the clean shutdown file and returns its broker epoch, or `None` if there was no file. The epoch is -1 if it
+/// cannot be read, because older brokers left the file empty. Call this before opening the first log.
 pub fn take_clean_shutdown(log_dir: &Path) -> Result<Option<i64>, LogError> {
     let path = log_dir.join(CLEAN_SHUTDOWN_FILE);
     let content = match fs::read(&path) {
@@ -35,7 +36,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_mark_is_taken_once() {
+    fn the_clean_shutdown_file_is_consumed_once() {
         let dir = tempfile::tempdir().unwrap();
         assert_eq!(take_clean_shutdown(dir.path()).unwrap(), None);
         write_clean_shutdown(dir.path(), 42).unwrap();

@@ -1,4 +1,4 @@
-//! The lock that keeps two brokers, ours or Kafka's, out of one log directory.
+//! The lock that stops two brokers (logbus or Kafka) from using the same log directory.
 
 use std::collections::BTreeSet;
 use std::fs::{File, OpenOptions};
@@ -9,12 +9,12 @@ use rustix::fs::{FlockOperation, fcntl_lock};
 
 use crate::error::{IoContext, LogError};
 
-/// Directories locked by this process: a POSIX lock excludes other processes only.
+/// Directories locked by this process. A POSIX lock only excludes other processes.
 static HELD: Mutex<BTreeSet<PathBuf>> = Mutex::new(BTreeSet::new());
 
-/// A held `.lock` of a log directory; released on drop.
+/// A lock on a log directory's `.lock` file, released on drop.
 ///
-/// It is a POSIX record lock (`fcntl`), as Java's `FileChannel.tryLock` takes it, so that it excludes a JVM broker too.
+/// It is a POSIX record lock (`fcntl`), like Java's `FileChannel.tryLock`, so it also excludes a JVM broker.
 #[derive(Debug)]
 pub struct DirLock {
     path: PathBuf,
@@ -22,10 +22,10 @@ pub struct DirLock {
 }
 
 impl DirLock {
-    /// Takes the lock; `None` if somebody else holds it.
+    /// Takes the lock, or returns `None` if it is already held.
     ///
     /// # Errors
-    /// [`LogError::Io`] if the lock file cannot be opened or locked for another reason.
+    /// [`LogError::Io`] if the lock file cannot be opened, or locking fails for another reason.
     pub fn try_acquire(log_dir: &Path) -> Result<Option<DirLock>, LogError> {
         let path = log_dir.join(".lock");
         let file =

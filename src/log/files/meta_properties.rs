@@ -11,7 +11,7 @@ use logbus_model::{BrokerId, Uuid};
 /// The file's name.
 pub const META_PROPERTIES_FILE: &str = "meta.properties";
 
-/// The content of `meta.properties`, version 1. Keys that are not known stay as they are.
+/// The content of `meta.properties`, version 1. Unknown keys are preserved.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct MetaProperties {
     /// `cluster.id`.
@@ -20,15 +20,15 @@ pub struct MetaProperties {
     pub node_id: BrokerId,
     /// `directory.id` (KIP-858); absent in files from before 3.7.
     pub directory_id: Option<Uuid>,
-    /// Every other pair, in the file's order.
+    /// All other properties, in file order.
     pub other: Vec<(String, String)>,
 }
 
 impl MetaProperties {
-    /// Reads the file of a log directory; `None` if the directory was never formatted.
+    /// Reads the file of a log directory. Returns `None` if the directory is not formatted.
     ///
     /// # Errors
-    /// [`LogError`] if the file cannot be read, lacks a key or is of another version.
+    /// [`LogError`] if the file cannot be read, lacks a key or has another version.
     pub fn read(log_dir: &Path) -> Result<Option<MetaProperties>, LogError> {
         let path = log_dir.join(META_PROPERTIES_FILE);
         match fs::read(&path) {
@@ -75,7 +75,7 @@ impl MetaProperties {
         Ok(MetaProperties { cluster_id, node_id: BrokerId(node_id), directory_id, other })
     }
 
-    /// The file's text, keys sorted.
+    /// Renders the file, with sorted keys.
     pub fn render(&self) -> String {
         let mut pairs = vec![
             ("version".to_owned(), "1".to_owned()),
@@ -93,7 +93,7 @@ impl MetaProperties {
     }
 }
 
-/// Key and value of each line of a Java properties text. Continued lines do not occur in these files.
+/// Parses the keys and values of a Java properties file. Line continuations do not occur in these files.
 fn pairs(text: &str) -> impl Iterator<Item = (String, String)> {
     text.lines().map(str::trim_start).filter(|line| !line.is_empty() && !line.starts_with(['#', '!'])).map(|line| {
         let mut split = line.len();
@@ -159,7 +159,7 @@ mod tests {
     const FROM_KAFKA: &str = "#\n#Sat Nov 22 12:00:00 UTC 2026\ncluster.id=MkU3OEVBNTcwNTJENDM2Qg\ndirectory.id=AAAAAAAAAAAAAAAAAAAAAQ\nnode.id=1\nversion=1\nsome\\:thing = else\\=where\n";
 
     #[test]
-    fn kafkas_own_file_is_read_and_strange_keys_survive_a_rewrite() {
+    fn parses_kafkas_file_and_preserves_unknown_keys() {
         let meta = MetaProperties::parse(FROM_KAFKA).unwrap();
         assert_eq!(meta.cluster_id, "MkU3OEVBNTcwNTJENDM2Qg");
         assert_eq!(meta.node_id, BrokerId(1));
@@ -169,7 +169,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_missing_or_foreign_is_named() {
+    fn reports_missing_keys_and_unsupported_versions() {
         assert!(MetaProperties::parse("version=1\ncluster.id=x\n").unwrap_err().contains("node.id"));
         assert!(MetaProperties::parse("version=0\n").unwrap_err().contains("version `0`"));
         assert!(MetaProperties::parse("").unwrap_err().contains("version"));

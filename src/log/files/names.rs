@@ -2,14 +2,14 @@
 
 use logbus_model::{Offset, TopicName, TopicPartition};
 
-/// Leader epochs of a log, in its directory.
+/// The file in a partition directory that holds the leader epochs.
 pub const LEADER_EPOCH_FILE: &str = "leader-epoch-checkpoint";
-/// Topic id of a log, in its directory.
+/// The file in a partition directory that holds the topic ID.
 pub const PARTITION_METADATA_FILE: &str = "partition.metadata";
-/// Bytes that a file name holds.
+/// Maximum length of a file name, in bytes.
 const MAX_NAME: usize = 255;
 
-/// A file of a log that is named by an offset.
+/// A kind of file that is named after an offset.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum FileKind {
     /// Record batches.
@@ -25,11 +25,11 @@ pub enum FileKind {
 }
 
 impl FileKind {
-    /// The files of a segment; a snapshot may stand for itself.
+    /// All file kinds of a segment. A snapshot may also exist without a segment.
     pub const ALL: [FileKind; 5] =
         [FileKind::Log, FileKind::OffsetIndex, FileKind::TimeIndex, FileKind::TxnIndex, FileKind::Snapshot];
 
-    /// The file name extension.
+    /// Returns the file name extension.
     pub const fn extension(self) -> &'static str {
         match self {
             FileKind::Log => "log",
@@ -41,12 +41,12 @@ impl FileKind {
     }
 }
 
-/// `00000000000000000042.log` and kin.
+/// Returns a file name such as `00000000000000000042.log`.
 pub fn segment_file_name(offset: Offset, kind: FileKind) -> String {
     format!("{:020}.{}", offset.0, kind.extension())
 }
 
-/// Takes apart a file name: offset, kind and working suffix (`deleted`, `cleaned`, `swap`, or empty).
+/// Parses a file name into its offset, kind and suffix (`deleted`, `cleaned`, `swap` or empty).
 pub fn parse_file_name(name: &str) -> Option<(Offset, FileKind, &str)> {
     let (stem, rest) = name.split_once('.')?;
     if stem.len() != 20 || !stem.bytes().all(|b| b.is_ascii_digit()) {
@@ -57,16 +57,16 @@ pub fn parse_file_name(name: &str) -> Option<(Offset, FileKind, &str)> {
     Some((Offset(stem.parse().ok()?), kind, suffix))
 }
 
-/// What the name of a directory says of the log in it.
+/// The state of a log, as given by the suffix of its directory name.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum DirKind {
     /// `topic-0`: a partition's log.
     Current,
-    /// `…-future`: the copy of a log that moves between directories.
+    /// `…-future`: the copy of a log that is being moved between log directories.
     Future,
     /// `…-delete`: to be removed.
     Delete,
-    /// `…-stray`: not assigned to this broker any more.
+    /// `…-stray`: no longer assigned to this broker.
     Stray,
 }
 
@@ -81,7 +81,7 @@ impl DirKind {
     }
 }
 
-/// Takes apart a directory name; `None` if it is not a partition's.
+/// Parses a directory name. Returns `None` if it is not a partition directory.
 pub fn parse_dir_name(name: &str) -> Option<(TopicPartition, DirKind)> {
     for kind in [DirKind::Delete, DirKind::Future, DirKind::Stray] {
         if let Some(rest) = name.strip_suffix(kind.suffix())
@@ -105,24 +105,24 @@ fn parse_partition(name: &str) -> Option<TopicPartition> {
 
 fn marked(partition: &TopicPartition, kind: DirKind) -> String {
     let tail = format!("-{}.{}{}", partition.partition, uuid::Uuid::new_v4().simple(), kind.suffix());
-    // Kafka cuts the topic short for these names.
+    // Kafka also truncates the topic in these names.
     let topic = partition.topic.as_str();
     format!("{}{tail}", &topic[..topic.len().min(MAX_NAME - tail.len())])
 }
 
-/// A new name for a directory to be removed.
+/// Returns a unique name for a directory that is to be deleted.
 pub fn delete_dir_name(partition: &TopicPartition) -> String {
     marked(partition, DirKind::Delete)
 }
 
-/// A new name for the copy of a log that moves to another directory. Never cut short, because the partition is known by
-/// it after a start (`LocalLog.logFutureDirName`); `None` if it is longer than a file name may be.
+/// Returns a unique name for a future log, or `None` if it would be too long for a file name. The name is never
+/// truncated, because it identifies the partition after a restart (`LocalLog.logFutureDirName`).
 pub fn future_dir_name(partition: &TopicPartition) -> Option<String> {
     let name = format!("{partition}.{}{}", uuid::Uuid::new_v4().simple(), DirKind::Future.suffix());
     (name.len() <= MAX_NAME).then_some(name)
 }
 
-/// A new name for a directory that is not assigned any more.
+/// Returns a unique name for a stray directory.
 pub fn stray_dir_name(partition: &TopicPartition) -> String {
     marked(partition, DirKind::Stray)
 }
@@ -132,7 +132,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn file_names_go_both_ways() {
+    fn file_names_round_trip() {
         assert_eq!(segment_file_name(Offset(1234), FileKind::Snapshot), "00000000000000001234.snapshot");
         let parsed = parse_file_name("00000000000000001234.timeindex.deleted");
         assert_eq!(parsed, Some((Offset(1234), FileKind::TimeIndex, "deleted")));
@@ -143,7 +143,7 @@ mod tests {
     }
 
     #[test]
-    fn directory_names_tell_partition_and_kind() {
+    fn directory_names_encode_partition_and_kind() {
         let partition = TopicPartition::new(TopicName::new("a-b.c").unwrap(), 12);
         assert_eq!(parse_dir_name("a-b.c-12"), Some((partition.clone(), DirKind::Current)));
         assert_eq!(parse_dir_name(&delete_dir_name(&partition)), Some((partition.clone(), DirKind::Delete)));
@@ -154,6 +154,6 @@ mod tests {
         assert_eq!(parse_dir_name("topic-x"), None);
         let long = TopicPartition::new(TopicName::new(&"x".repeat(249)).unwrap(), 7);
         assert_eq!(delete_dir_name(&long).len(), 255);
-        assert_eq!(future_dir_name(&long), None, "a name that was cut would not tell the topic");
+        assert_eq!(future_dir_name(&long), None, "a truncated name would not identify the topic");
     }
 }

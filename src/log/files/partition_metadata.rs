@@ -1,4 +1,4 @@
-//! `partition.metadata`: the topic id of a log (KIP-516), written before its first append.
+//! `partition.metadata`: the topic ID of a log (KIP-516), written before its first append.
 
 use std::collections::VecDeque;
 use std::fs;
@@ -10,10 +10,10 @@ use super::{PARTITION_METADATA_FILE, write_atomically};
 use crate::error::LogError;
 use logbus_model::Uuid;
 
-/// Topics whose file is remembered: of those that get their first records at the same time there are few.
+/// Number of topics whose file is cached. Few topics receive their first records at the same time.
 const REMEMBERED: usize = 64;
 
-/// Reads the topic id of the log in `dir`; `None` if the file is not there.
+/// Reads the topic ID of the log in `dir`. Returns `None` if the file does not exist.
 ///
 /// # Errors
 /// [`LogError`] if it cannot be read or is malformed.
@@ -32,27 +32,27 @@ pub fn read_partition_metadata(dir: &Path) -> Result<Option<Uuid>, LogError> {
     }
 }
 
-/// Writes the topic id of the log in `dir`.
+/// Writes the topic ID of the log in `dir`.
 pub fn write_partition_metadata(dir: &Path, topic_id: Uuid) -> Result<(), LogError> {
     write_atomically(&dir.join(PARTITION_METADATA_FILE), format!("version: 0\ntopic_id: {topic_id}").as_bytes())
 }
 
-/// Gives new logs of one log directory their topic ids.
+/// Writes `partition.metadata` for the new logs of one log directory.
 ///
-/// All logs of a topic have the same file. It is written and synced once, and the others get further names of it (hard links):
-/// file systems keep names in the order in which they were given, so that a crash of the system leaves no segment without it.
+/// The file is identical for all partitions of a topic, so it is written and synced once and then hard-linked. File
+/// systems persist directory entries in creation order, so a system crash cannot leave a segment without the file.
 #[derive(Debug, Default)]
 pub struct TopicIds {
     files: Mutex<VecDeque<(Uuid, PathBuf)>>,
 }
 
 impl TopicIds {
-    /// Writes the topic id of the log in `dir`, which has none yet.
+    /// Writes the topic ID of the log in `dir`, which has none yet.
     pub fn give(&self, dir: &Path, topic_id: Uuid) -> Result<(), LogError> {
         let path = dir.join(PARTITION_METADATA_FILE);
         let known = self.files.lock().iter().find(|(id, _)| *id == topic_id).map(|(_, file)| file.clone());
         if let Some(file) = known {
-            // Where it stood another topic of the same name may have its own by now.
+            // The cached path may now belong to a new topic with the same name.
             if fs::hard_link(file, &path).is_ok()
                 && matches!(read_partition_metadata(dir), Ok(Some(id)) if id == topic_id)
             {
@@ -87,7 +87,7 @@ mod tests {
     }
 
     #[test]
-    fn logs_of_a_topic_share_a_file_and_never_one_of_another_topic() {
+    fn partitions_share_a_file_only_within_one_topic() {
         use std::os::unix::fs::MetadataExt as _;
         let root = tempfile::tempdir().unwrap();
         let dir = |name: &str| {
@@ -102,7 +102,7 @@ mod tests {
             fs::metadata(dir.join(PARTITION_METADATA_FILE)).unwrap().nlink()
         };
         assert_eq!([given(&a, 1), given(&b, 1)], [1, 2]);
-        // The topic is deleted, and another one of the same name has the place of the file.
+        // The topic is deleted, and a new topic with the same name reuses the path.
         fs::remove_file(a.join(PARTITION_METADATA_FILE)).unwrap();
         write_partition_metadata(&a, Uuid(2)).unwrap();
         assert_eq!(given(&c, 1), 1);

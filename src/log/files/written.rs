@@ -1,8 +1,8 @@
-//! `logbus-written-offset-checkpoint`: how far every log of the directory was written when it was last marked.
+//! `logbus-written-offset-checkpoint`: the offset of each log's last unsynced checkpoint.
 //!
-//! Unlike Kafka's checkpoints it claims nothing about the disk. It claims that bytes, index and producer state were
-//! given to the system, which keeps them when the process is killed; so its first line names the run of the system and
-//! the device, and after a reboot, or on another device, it counts for nothing. Kafka does not look at it.
+//! Unlike Kafka's checkpoints, it makes no claim about the disk. It only records that data, indexes and producer state
+//! were handed to the operating system, which keeps them if the process is killed. The first line holds the boot ID and
+//! the device, and the file is ignored after a reboot or on another device. Kafka ignores this file.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -16,15 +16,16 @@ use logbus_model::{Offset, TopicPartition};
 /// The file's name.
 pub const WRITTEN_CHECKPOINT: &str = "logbus-written-offset-checkpoint";
 
-/// What must be the same for unsynced bytes to be still there; `None` where the system does not tell.
+/// Returns the boot ID and device, which must be unchanged for unsynced data to survive. `None` if they are
+/// unavailable.
 fn run_of(dir: &Path) -> Option<String> {
     let boot = fs::read_to_string("/proc/sys/kernel/random/boot_id").ok()?;
     let device = fs::metadata(dir).ok()?.dev();
     Some(format!("boot {} device {device}", boot.trim()))
 }
 
-/// Reads the file. Empty if it is not there, not readable, or of another run of the system: then the recovery points
-/// alone say what need not be scanned.
+/// Reads the file. Returns no offsets if it is missing, unreadable or from another boot. Recovery then relies only on
+/// the recovery points.
 pub fn read_written(dir: &Path) -> BTreeMap<TopicPartition, Offset> {
     let read = || {
         let text = fs::read_to_string(dir.join(WRITTEN_CHECKPOINT)).ok()?;
@@ -34,7 +35,7 @@ pub fn read_written(dir: &Path) -> BTreeMap<TopicPartition, Offset> {
     read().unwrap_or_default()
 }
 
-/// Replaces the file, without a sync: it is of use only while the system runs on.
+/// Replaces the file without syncing, because it is only useful until the next reboot.
 pub fn write_written(dir: &Path, offsets: &BTreeMap<TopicPartition, Offset>) -> Result<(), LogError> {
     let Some(run) = run_of(dir) else { return Ok(()) };
     let body = render_offsets(offsets.iter().map(|(partition, offset)| (partition, *offset)));
@@ -47,7 +48,7 @@ mod tests {
     use logbus_model::TopicName;
 
     #[test]
-    fn what_was_written_is_believed_in_the_same_run_of_the_system_only() {
+    fn written_offsets_are_trusted_only_within_the_same_boot() {
         let dir = tempfile::tempdir().unwrap();
         assert!(read_written(dir.path()).is_empty());
         let offsets = BTreeMap::from([(TopicPartition::new(TopicName::new("t").unwrap(), 0), Offset(7))]);

@@ -1,4 +1,4 @@
-//! Entries of index files, and producer snapshots.
+//! Readers for index files and producer snapshots.
 
 use std::fs::File;
 use std::io::{BufReader, Read};
@@ -9,14 +9,14 @@ use crate::error::{IoContext, LogError};
 use crate::index::{Entry, OffsetEntry, TimeEntry};
 use crate::producers::{SnapshotEntry, parse_snapshot};
 
-/// Iterates over the entries of an `.index` or `.timeindex` file, as they stand: a file that was being written when
-/// its broker died has zeros at its end, and they are entries too.
+/// An iterator over the raw entries of an `.index` or `.timeindex` file. If the broker died while writing the file, it
+/// ends in zeros, which are returned as entries too.
 #[derive(Debug)]
 pub struct IndexReader<E> {
     reader: BufReader<File>,
     path: PathBuf,
     left: u64,
-    /// Bytes after the last whole entry; 0 in a sound file.
+    /// Number of bytes after the last complete entry. It is 0 in a valid file.
     pub odd_bytes: u64,
     entry: PhantomData<E>,
 }
@@ -73,7 +73,7 @@ iterate!(TimeEntry);
 /// Reads a producer snapshot.
 ///
 /// # Errors
-/// [`LogError`] if it cannot be read or is damaged.
+/// [`LogError`] if it cannot be read or is corrupt.
 pub fn read_snapshot(path: &Path) -> Result<Vec<SnapshotEntry>, LogError> {
     let bytes = std::fs::read(path).at("read", path)?;
     parse_snapshot(&bytes).map_err(|e| LogError::corrupt(path, e.to_string()))

@@ -1,4 +1,4 @@
-//! Walking a file of record batches: a `.log` segment of any magic, or a snapshot of the metadata log.
+//! A reader for a file of record batches: a `.log` segment of any magic, or a snapshot of the metadata log.
 
 use std::fs::File;
 use std::path::{Path, PathBuf};
@@ -19,7 +19,7 @@ pub struct SegmentReader {
     state: ScannerState,
 }
 
-/// What a [`Scanner`] keeps between steps; it borrows the file, so it is made anew for each.
+/// The state of a [`Scanner`] between steps. A scanner borrows the file, so each step creates a new one.
 #[derive(Debug, Default)]
 struct ScannerState {
     position: u64,
@@ -27,18 +27,18 @@ struct ScannerState {
     buffer_at: u64,
 }
 
-/// What stands at the reader's position.
+/// The item at the reader's position.
 #[derive(Debug)]
 pub enum SegmentStep {
     /// A batch, or a message of magic 0 or 1.
     Batch(BatchInfo),
-    /// Bytes in which no further batch can be found; the reader is at its end after this.
+    /// Trailing bytes that are not a valid batch. The reader is at the end of the file afterwards.
     Torn {
         /// Position of the first such byte.
         position: u64,
-        /// How many there are to the end of the file.
+        /// Number of bytes from there to the end of the file.
         bytes: u64,
-        /// Why no batch stands there.
+        /// The reason why they are not a batch.
         reason: String,
     },
     /// The end of the file.
@@ -54,9 +54,9 @@ pub struct BatchInfo {
     pub crc: u32,
     /// Whether the checksum matches.
     pub is_valid: bool,
-    /// The codec; `None` for codec bits that name none.
+    /// The codec, or `None` if the codec bits are invalid.
     pub codec: Option<Codec>,
-    /// What the timestamps mean.
+    /// The timestamp type.
     pub timestamp_type: TimestampType,
 }
 
@@ -75,7 +75,7 @@ pub enum LoadedBatch {
 }
 
 impl LoadedBatch {
-    /// The records of a magic-2 batch; none for the other magics.
+    /// Returns the records of a magic 2 batch, or `None` for older formats.
     pub fn records(&self) -> Option<RecordsIter<'_>> {
         match self {
             LoadedBatch::Records { header, body } => Some(RecordsIter::new(header, body)),
@@ -92,17 +92,17 @@ impl SegmentReader {
         Ok(SegmentReader { file, path: path.to_owned(), size, state: ScannerState::default() })
     }
 
-    /// Bytes of the file, as of opening.
+    /// Returns the size of the file when it was opened.
     pub const fn size(&self) -> u64 {
         self.size
     }
 
-    /// Bytes read so far: for a progress bar.
+    /// Returns the number of bytes read so far, for a progress bar.
     pub const fn position(&self) -> u64 {
         self.state.position
     }
 
-    /// The next batch, its checksum computed.
+    /// Reads the next batch and verifies its checksum.
     pub fn next_batch(&mut self) -> Result<SegmentStep, LogError> {
         let state = std::mem::take(&mut self.state);
         let mut scanner = Scanner::resume(
@@ -136,10 +136,10 @@ impl SegmentReader {
         step
     }
 
-    /// Reads a batch's records, decompressed to `limit` bytes at most.
+    /// Reads the records of a batch, decompressing at most `limit` bytes.
     ///
     /// # Errors
-    /// The outer error is the disk's; the inner one says what is wrong with the batch.
+    /// The outer error is an I/O error. The inner error means that the batch is invalid.
     pub fn load(&self, batch: &BatchInfo, limit: usize) -> Result<Result<LoadedBatch, BatchError>, LogError> {
         let bytes = read_entry(&self.file, &self.path, &batch.entry)?;
         Ok(match batch.entry.header {
@@ -162,7 +162,7 @@ fn load_records(header: BatchHeader, mut bytes: Vec<u8>, limit: usize) -> Result
 }
 
 impl BatchInfo {
-    /// The largest timestamp, if the batch has one.
+    /// Returns the largest timestamp, if the batch has one.
     pub fn max_timestamp(&self) -> Option<TimestampMs> {
         (self.entry.max_timestamp != TimestampMs::NONE).then_some(self.entry.max_timestamp)
     }

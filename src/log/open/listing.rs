@@ -1,4 +1,4 @@
-//! The files of a directory that is opened: swaps are finished, leftovers removed, the rest sorted by kind.
+//! Lists a partition directory during recovery: completes swaps, removes leftover files and groups the rest by kind.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
@@ -10,8 +10,9 @@ use crate::files::{FileKind, parse_file_name, segment_file_name};
 use crate::open_files::OPEN_FILES;
 use crate::scan::{LOOKUP_CHUNK, Scanner, Step};
 use logbus_model::Offset;
+use logbus_model::plural;
 
-/// The files of a directory, by what they are.
+/// The files of a partition directory, by kind.
 #[derive(Default)]
 pub(super) struct Listing {
     /// Sizes of `.log` files by base offset.
@@ -20,10 +21,10 @@ pub(super) struct Listing {
     pub(super) snapshots: BTreeSet<i64>,
 }
 
-/// Completes or undoes a compaction that was under way (`LogLoader`): `.cleaned` files were not finished; `.swap`
-/// files were, unless a `.cleaned` file of the same run is still there, and take the place of what they cover.
+/// Completes or rolls back an interrupted compaction (`LogLoader`). Returns whether any file was removed or renamed.
 ///
-/// Gives whether a file went or changed its name.
+/// `.cleaned` files are incomplete. `.swap` files are complete, unless a `.cleaned` file of the same run remains, and
+/// replace the segments that they cover.
 pub(super) fn finish_swaps(dir: &Path, found: &[String], report: &mut RecoveryReport) -> Result<bool, LogError> {
     let mut cleaned = Vec::new();
     let mut swaps = Vec::new();
@@ -47,7 +48,7 @@ pub(super) fn finish_swaps(dir: &Path, found: &[String], report: &mut RecoveryRe
         return Ok(deleted);
     }
     if !cleaned.is_empty() {
-        report.note(format!("removed {} files of a compaction that was not finished", cleaned.len()));
+        report.note(format!("removed {} of an interrupted compaction", plural(cleaned.len(), "file")));
         remove_all(cleaned)?;
     }
     let (undone, done): (Vec<_>, Vec<_>) = swaps.into_iter().partition(|(offset, _, _)| offset.0 >= min_cleaned);
@@ -66,7 +67,7 @@ pub(super) fn finish_swaps(dir: &Path, found: &[String], report: &mut RecoveryRe
         covered = Some((low.min(*base), high.max(next)));
     }
     if let Some((low, high)) = covered {
-        report.note(format!("finished a compaction of the offsets {low} to {high}"));
+        report.note(format!("completed an interrupted compaction of offsets {low} to {high}"));
         for name in names(dir)? {
             if let Some((base, kind, "")) = parse_file_name(&name)
                 && kind != FileKind::Snapshot
@@ -98,7 +99,7 @@ pub(super) fn list(dir: &Path, found: Vec<String>, report: &mut RecoveryReport) 
             Some((base, kind, "")) => {
                 listing.indexes.insert((base.0, kind));
             }
-            // A replacement that did not come to its rename.
+            // Left by an atomic write that was interrupted before its rename.
             _ if name.ends_with(".tmp") => remove_all(vec![path])?,
             _ => {}
         }
@@ -107,7 +108,7 @@ pub(super) fn list(dir: &Path, found: Vec<String>, report: &mut RecoveryReport) 
         listing.indexes.iter().filter(|(base, _)| !listing.logs.contains_key(base)).copied().collect();
     for (base, kind) in orphans {
         let name = segment_file_name(Offset(base), kind);
-        report.note(format!("{name} was removed: it has no segment"));
+        report.note(format!("removed {name}, which has no segment"));
         remove_all(vec![dir.join(name)])?;
         listing.indexes.remove(&(base, kind));
     }
@@ -117,7 +118,7 @@ pub(super) fn list(dir: &Path, found: Vec<String>, report: &mut RecoveryReport) 
 pub(crate) fn names(dir: &Path) -> Result<Vec<String>, LogError> {
     let mut names = Vec::new();
     for entry in OPEN_FILES.with_room(|| fs::read_dir(dir)).at("list", dir)? {
-        // A name that is not UTF-8 is not ours.
+        // Log files always have UTF-8 names.
         if let Ok(name) = entry.at("list", dir)?.file_name().into_string() {
             names.push(name);
         }

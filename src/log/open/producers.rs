@@ -1,4 +1,4 @@
-//! The state of producers at an opening: the newest good snapshot, and the batches behind it.
+//! Recovers the producer state from the latest valid snapshot and the batches after it.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -28,9 +28,10 @@ impl Log {
         for stale in snapshots.split_off(&self.end.0.saturating_add(1)) {
             self.remove_snapshot(Offset(stale))?;
         }
-        // What was rebuilt is replayed in whole, so that the transaction index is whole too.
+        // Replay the whole recovered range, so that the transaction index is complete too.
         let most = recovered.map_or(self.end, |r| r.from.min(self.end));
-        // Replay makes do without those beyond, but a torn one may not stay: a later start would trust its name.
+        // Replay does not need later snapshots, but a torn one must be removed, because a later recovery would trust
+        // its name.
         for beyond in snapshots.range((Bound::Excluded(most.0), Bound::Unbounded)).copied().collect::<Vec<_>>() {
             if self.read_snapshot(Offset(beyond), now, report)?.is_none() {
                 snapshots.remove(&beyond);
@@ -51,8 +52,11 @@ impl Log {
         Ok(())
     }
 
-    /// Loads the newest good snapshot up to `most`; the bad ones are removed. Returns where replay begins: also below the
-    /// log start offset, for a producer is remembered by batches that DeleteRecords has only hidden, too.
+    /// Loads the latest valid snapshot up to `max_offset` and removes corrupt ones. Returns the offset at which replay
+    /// starts.
+    ///
+    /// That may be below the log start offset, because batches hidden by DeleteRecords still contribute to producer
+    /// state.
     pub(crate) fn load_snapshot(
         &mut self,
         snapshots: &mut BTreeSet<i64>,
@@ -71,7 +75,7 @@ impl Log {
         Ok(self.segments.first().map_or(self.start, |segment| segment.base))
     }
 
-    /// The state in a snapshot; one that is damaged is removed, with a note.
+    /// Reads a snapshot. A corrupt snapshot is removed and reported.
     fn read_snapshot(
         &self,
         offset: Offset,
@@ -82,22 +86,22 @@ impl Log {
         let path = self.dir.join(&name);
         let bytes = match OPEN_FILES.with_room(|| fs::read(&path)) {
             Ok(bytes) => bytes,
-            // It went with a segment that was dropped.
+            // It was deleted together with its segment.
             Err(e) if e.kind() == std::io::ErrorKind::NotFound => return Ok(None),
             Err(e) => return Err(e).at("read", &path),
         };
         match ProducerStates::from_snapshot(&bytes, now, self.config.producer_id_expiration_ms) {
             Ok(states) => Ok(Some(states)),
             Err(e) => {
-                report.note(format!("{name} was discarded: {e}; producer state rebuilt from the batches"));
+                report.note(format!("discarded {name} ({e}); rebuilt the producer state from the batches"));
                 self.remove_snapshot(offset)?;
                 Ok(None)
             }
         }
     }
 
-    /// Replays the headers from `from` to the log's end into the producer state, and the aborted transactions whose
-    /// markers stand at or after `rebuild_txns_from` into the transaction indexes.
+    /// Replays the batch headers from `from` to the log end into the producer state. Aborted transactions whose markers
+    /// are at or after `rebuild_txns_from` are added to the transaction indexes.
     pub(crate) fn replay_producers(&mut self, from: Offset, rebuild_txns_from: Offset) -> Result<(), LogError> {
         for i in self.segment_index(from)..self.segments.len() {
             let segment = &self.segments[i];

@@ -1,4 +1,4 @@
-//! Segments that a crash may have torn: checked batch by batch, indexed anew, and cut.
+//! Recovers segments that a crash may have torn: verifies each batch, rebuilds the indexes and truncates invalid data.
 
 use super::listing::{Listing, remove_all};
 use super::{RecoveryReport, RecoverySpec};
@@ -12,10 +12,11 @@ use crate::scan::{LOOKUP_CHUNK, LogEntry, SCAN_CHUNK, Scanner, Step};
 use crate::segment::Segment;
 use crate::txn_index::truncate_txn_index;
 use logbus_model::Offset;
+use logbus_model::plural;
 
 impl Log {
-    /// Checks what the last run may have left unfinished. Returns the first offset that was not trusted, if any, and
-    /// whether a producer with an id was seen from there on.
+    /// Verifies the data that the last run may have left incomplete. Returns the first untrusted offset, if any, and
+    /// whether a producer ID was seen from there on.
     pub(super) fn recover_segments(
         &mut self,
         listing: &Listing,
@@ -37,10 +38,11 @@ impl Log {
                 i += 1;
                 continue;
             }
-            // The written segment's index is in memory while a broker runs, so its lack is no surprise after a crash.
+            // The active segment's index is in memory while the broker runs, so it is expected to be missing after a
+            // crash.
             if (no_offsets || no_times) && (was_sealed || spec.clean_shutdown) {
                 let kind = if no_offsets { FileKind::OffsetIndex } else { FileKind::TimeIndex };
-                report.note(format!("{} was missing: rebuilt", segment_file_name(segment.base, kind)));
+                report.note(format!("rebuilt missing index {}", segment_file_name(segment.base, kind)));
             }
             let trusted = if no_offsets || no_times { Offset::ZERO } else { spec.trusted() };
             let cut = Cut { only_torn: spec.only_torn, later };
@@ -51,7 +53,7 @@ impl Log {
                 && let Some(reason) = scan.torn
             {
                 let later = self.segments.split_off(i + 1);
-                report.note(format!("dropped {} later segments: they follow a broken batch ({reason})", later.len()));
+                report.note(format!("deleted {} after an invalid batch ({reason})", plural(later.len(), "segment")));
                 for mut segment in later {
                     report.truncated_bytes += segment.size;
                     remove_all(segment.retire()?)?;
@@ -76,17 +78,17 @@ pub(super) struct Recovered {
     pub(super) saw_producer: bool,
 }
 
-/// What may be cut off.
+/// Limits on what recovery may truncate.
 #[derive(Clone, Copy)]
 struct Cut {
-    /// Only what a crash tore.
+    /// Whether only a torn write may be truncated.
     only_torn: bool,
-    /// Where the next segment begins, if one follows.
+    /// Base offset of the next segment, if there is one.
     later: Option<Offset>,
 }
 
 impl Cut {
-    /// Looks at a batch that is not sound, at the end of what is.
+    /// Checks that the invalid batch at position `valid_bytes` may be truncated.
     fn check(self, segment: &Segment, good: u64, next: Offset, reason: &str) -> Result<(), LogError> {
         if !self.only_torn {
             return Ok(());
@@ -99,7 +101,7 @@ impl Cut {
         };
         Err(LogError::corrupt(
             &path,
-            format!("the batch at position {good}, offset {next}, is damaged ({reason}); sound ones follow {behind}"),
+            format!("invalid batch at position {good}, offset {next} ({reason}); valid batches follow {behind}"),
         ))
     }
 }
@@ -110,8 +112,8 @@ struct SegmentScan {
     torn: Option<String>,
 }
 
-/// Verifies a segment from the last indexed batch below `trusted` on, rebuilds what indexes it from there, and cuts
-/// what is not a good batch.
+/// Verifies a segment from the last indexed batch below `trusted`, rebuilds its indexes from there, and truncates it at
+/// the first invalid batch.
 fn recover_segment(
     segment: &mut Segment,
     trusted: Offset,
@@ -133,7 +135,8 @@ fn recover_segment(
                 return Ok(scan);
             }
             report.note(format!(
-                "{} ends before {trusted}, which was said to be written: the checkpoint is not trusted, the segment is scanned in whole",
+                "{} ends below the checkpointed offset {trusted}; ignored the checkpoint and scanned the whole \
+                 segment",
                 segment_file_name(segment.base, FileKind::Log)
             ));
             torn = scan.torn;
@@ -141,7 +144,7 @@ fn recover_segment(
     }
     let base = segment.base;
     let scan = scan_segment(segment, (0, base), config, epochs, cut, report)?;
-    // What the first scan cut off, the second does not see; and what follows it must go all the same.
+    // The second scan cannot see what the first one truncated, but the later segments must still be deleted.
     Ok(SegmentScan { torn: scan.torn.or(torn), ..scan })
 }
 
@@ -170,19 +173,23 @@ fn scan_segment(
                 break;
             }
         };
-        // No checksum covers the offset of a batch. Of an old compressed message only the last is known.
+        // The CRC does not cover a batch's base offset. For a compressed legacy message, only the last offset is known.
         let is_early = entry.last_offset < expected || (entry.header.is_some() && entry.base_offset < expected);
         let is_late = cut.later.is_some_and(|later| entry.last_offset >= later);
         if is_early || is_late || !segment.can_hold(entry.last_offset) {
-            scan.torn = Some(format!("offset {} after {}", entry.base_offset, expected + -1));
+            scan.torn = Some(format!("unexpected offset {} after {}", entry.base_offset, expected + -1));
             break;
         }
         if !scanner.checksum_matches(&entry)? {
-            scan.torn = Some("its checksum does not match".to_owned());
+            scan.torn = Some("CRC mismatch".to_owned());
             break;
         }
         if entry.base_offset > expected && overtakes_the_next(&mut scanner, &entry)? {
-            scan.torn = Some(format!("offset {} after {}, and less after that", entry.base_offset, expected + -1));
+            scan.torn = Some(format!(
+                "unexpected offset {} after {}, followed by a lower offset",
+                entry.base_offset,
+                expected + -1
+            ));
             break;
         }
         segment.note(&entry, config.index_interval_bytes);
@@ -199,19 +206,21 @@ fn scan_segment(
         let lost = segment.size - good;
         report.truncated_bytes += lost;
         report.note(format!(
-            "{} was cut at position {good}, {lost} bytes from its end, at offset {expected}: {reason}",
+            "truncated {} at position {good}, offset {expected}, discarding {}: {reason}",
             segment_file_name(segment.base, FileKind::Log),
+            plural(lost, "byte"),
         ));
         segment.cut_file(good)?;
     }
     segment.unchecked = 0..position;
-    // Where there is no room for the indexes they stay in memory.
+    // If the disk is full, the indexes stay in memory.
     unless_full(segment.seal())?;
     segment.release();
     Ok(scan)
 }
 
-/// Whether an entry that leaves a gap before it reaches beyond the one behind it. Compaction leaves gaps, and no such.
+/// Returns whether an entry after an offset gap reaches past the next entry. Compaction leaves gaps, but never such an
+/// overlap.
 fn overtakes_the_next(scanner: &mut Scanner<'_>, entry: &LogEntry) -> Result<bool, LogError> {
     let next = scanner.next()?;
     scanner.rewind_to(entry.end());

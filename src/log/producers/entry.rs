@@ -2,10 +2,10 @@
 
 use logbus_model::{Offset, ProducerEpoch, Sequence, TimestampMs};
 
-/// Batches remembered for each producer; a client may have as many in flight.
+/// Number of batches retained for each producer, which is also the most that a client may have in flight.
 pub const WINDOW: usize = 5;
 
-/// What is remembered of an appended batch.
+/// Metadata of an appended batch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Default)]
 pub struct BatchMeta {
     /// Sequence of its last record.
@@ -19,13 +19,13 @@ pub struct BatchMeta {
 }
 
 impl BatchMeta {
-    /// Sequence of its first record, wrapped below 0 as `DefaultRecordBatch.decrementSequence` does.
+    /// Returns the sequence of the first record, wrapping below 0 like `DefaultRecordBatch.decrementSequence`.
     pub const fn first_sequence(&self) -> Sequence {
         let (last, delta) = (self.last_sequence.0, self.offset_delta);
         if last < delta { Sequence(i32::MAX - (delta - last) + 1) } else { Sequence(last - delta) }
     }
 
-    /// Offset of its first record.
+    /// Returns the offset of the first record.
     pub const fn first_offset(&self) -> Offset {
         Offset(self.last_offset.0 - self.offset_delta as i64)
     }
@@ -34,13 +34,13 @@ impl BatchMeta {
 /// One producer's state on one log (`ProducerStateEntry`).
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ProducerEntry {
-    /// Its newest epoch.
+    /// The latest producer epoch.
     pub epoch: ProducerEpoch,
-    /// Newest transaction coordinator epoch; -1 if no marker was written.
+    /// The latest transaction coordinator epoch, or -1 if no marker was written.
     pub coordinator_epoch: i32,
     /// Timestamp of the last batch or marker.
     pub last_timestamp: TimestampMs,
-    /// Where its open transaction began.
+    /// First offset of the open transaction, if any.
     pub txn_first_offset: Option<Offset>,
     batches: [BatchMeta; WINDOW],
     len: u8,
@@ -60,22 +60,22 @@ impl Default for ProducerEntry {
 }
 
 impl ProducerEntry {
-    /// The remembered batches of the current epoch, oldest first.
+    /// Returns the retained batches of the current epoch, oldest first.
     pub fn batches(&self) -> &[BatchMeta] {
         &self.batches[..usize::from(self.len)]
     }
 
-    /// The last batch.
+    /// Returns the last batch.
     pub fn last(&self) -> Option<&BatchMeta> {
         self.batches().last()
     }
 
-    /// Sequence of the last record, or [`Sequence::NONE`].
+    /// Returns the sequence of the last record, or [`Sequence::NONE`].
     pub fn last_sequence(&self) -> Sequence {
         self.last().map_or(Sequence::NONE, |batch| batch.last_sequence)
     }
 
-    /// The sequence that must come next in the current epoch.
+    /// Returns the next expected sequence in the current epoch.
     pub fn next_sequence(&self) -> Sequence {
         self.last().map_or(Sequence(0), |batch| batch.last_sequence.advance(1))
     }
@@ -101,7 +101,7 @@ impl ProducerEntry {
         self.len += 1;
     }
 
-    /// Takes the window of another look at the same producer, if both end with the same batch.
+    /// Copies the batch window from another entry for the same producer, if both end with the same batch.
     pub(super) fn refill(&mut self, other: &ProducerEntry) {
         let is_same =
             |a: &BatchMeta, b: &BatchMeta| (a.last_sequence, a.last_offset) == (b.last_sequence, b.last_offset);

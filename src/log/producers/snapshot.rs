@@ -8,11 +8,11 @@ const CRC_OFFSET: usize = 2;
 const ENTRIES_OFFSET: usize = 6;
 const ENTRY_LEN: usize = 46;
 
-/// Why a snapshot cannot be used.
+/// An error from parsing a snapshot.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum SnapshotError {
-    /// Another version.
-    #[error("snapshot version {0} is not known, expected 1")]
+    /// The version is not supported.
+    #[error("unknown snapshot version {0}, expected 1")]
     Version(i16),
     /// The checksum does not match.
     #[error("snapshot is corrupt (stored crc = {stored}, computed crc = {computed})")]
@@ -22,12 +22,12 @@ pub enum SnapshotError {
         /// Checksum of the bytes.
         computed: u32,
     },
-    /// Fewer or more bytes than the count asks for.
-    #[error("snapshot has {0} bytes, which its count does not fit")]
+    /// The size does not match the entry count.
+    #[error("snapshot size of {0} bytes does not match its entry count")]
     Length(usize),
 }
 
-/// One producer in a snapshot: of its window only the last batch is kept.
+/// One producer in a snapshot. Only its last batch is stored.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct SnapshotEntry {
     /// The producer.
@@ -44,7 +44,7 @@ pub struct SnapshotEntry {
     pub timestamp: TimestampMs,
     /// Transaction coordinator epoch, or -1.
     pub coordinator_epoch: i32,
-    /// Where its open transaction began, or -1.
+    /// First offset of its open transaction, or -1.
     pub txn_first_offset: Offset,
 }
 
@@ -105,7 +105,7 @@ pub fn render_snapshot(entries: &[SnapshotEntry]) -> Vec<u8> {
 /// Parses a snapshot file.
 ///
 /// # Errors
-/// [`SnapshotError`] if it is damaged.
+/// [`SnapshotError`] if it is corrupt.
 pub fn parse_snapshot(bytes: &[u8]) -> Result<Vec<SnapshotEntry>, SnapshotError> {
     let length = || SnapshotError::Length(bytes.len());
     let (head, body) = bytes.split_at_checked(ENTRIES_OFFSET + 4).ok_or_else(length)?;

@@ -28,7 +28,7 @@ fn end(offset: i64, id: i64, epoch: i16, committed: bool) -> (BatchHeader, EndTx
 }
 
 #[test]
-fn the_last_five_batches_are_known_again_and_the_sixth_is_not() {
+fn detects_duplicates_of_the_last_five_batches_only() {
     let mut states = ProducerStates::default();
     for i in 0..6 {
         let b = batch(i64::from(i) * 10, 7, 0, i * 10, 10, false);
@@ -42,7 +42,7 @@ fn the_last_five_batches_are_known_again_and_the_sixth_is_not() {
     }
     let forgotten = states.judge(&batch(0, 7, 0, 0, 10, false), CLIENT);
     assert!(matches!(forgotten, Err(ProducerRefusal::OutOfOrderSequence { expected: Some(Sequence(60)), .. })));
-    // The same first sequence with another length is another batch.
+    // A batch with the same first sequence but a different length is not a duplicate.
     assert!(states.judge(&batch(0, 7, 0, 50, 9, false), CLIENT).is_err());
 }
 
@@ -60,14 +60,14 @@ fn sequences_continue_wrap_and_start_at_zero_in_a_new_epoch() {
 }
 
 #[test]
-fn a_batch_that_wraps_is_known_again() {
+fn detects_a_duplicate_whose_sequence_wraps() {
     let mut states = ProducerStates::default();
     states.apply(&batch(0, 7, 0, i32::MAX, 3, false));
     assert!(matches!(states.judge(&batch(0, 7, 0, i32::MAX, 3, false), CLIENT), Ok(Judgement::Duplicate(_))));
 }
 
 #[test]
-fn a_producer_without_state_may_begin_anywhere_unless_it_speaks_transactions_v2() {
+fn a_producer_without_state_may_start_at_any_sequence_except_with_tv2() {
     let states = ProducerStates::default();
     assert_eq!(states.judge(&batch(0, 7, 0, 500, 1, true), CLIENT), Ok(Judgement::Append));
     let v2 = ProducerRules { transaction_v2: true, ..CLIENT };
@@ -76,11 +76,11 @@ fn a_producer_without_state_may_begin_anywhere_unless_it_speaks_transactions_v2(
 }
 
 #[test]
-fn a_log_that_never_had_a_record_begins_with_its_producers_first() {
+fn a_log_that_never_had_a_record_requires_sequence_zero() {
     let late = batch(0, 7, 0, 17, 5, false);
     let refusal = judge_beginning(&late, Offset::ZERO, AppendOrigin::Client);
     assert!(matches!(refusal, Err(ProducerRefusal::OutOfOrderSequence { got: Sequence(17), .. })));
-    // What stood there may be gone by retention, and a follower takes what its leader has.
+    // Retention may have deleted earlier batches, and a follower accepts whatever its leader has.
     for (end, origin) in [(Offset(1), AppendOrigin::Client), (Offset::ZERO, AppendOrigin::Replication)] {
         assert_eq!(judge_beginning(&late, end, origin), Ok(()));
     }
@@ -147,7 +147,7 @@ fn stale_markers_are_refused() {
     let v2 = ProducerRules { origin: AppendOrigin::Coordinator, transaction_v2: true };
     assert_eq!(states.judge_marker(&header, marker, v2), Ok(()), "the same marker again");
     states.apply(&batch(1, 7, 3, 0, 1, true));
-    assert!(states.judge_marker(&header, marker, v2).is_err(), "TV2 markers raise the epoch");
+    assert!(states.judge_marker(&header, marker, v2).is_err(), "TV2 markers bump the epoch");
     let (old_epoch, _) = end(0, 7, 2, true);
     assert!(states.judge_marker(&old_epoch, marker, CLIENT).is_err());
 }

@@ -1,4 +1,4 @@
-//! Finding a batch in a segment by its offset or position: the index, then a walk over headers.
+//! Finds a batch in a segment by offset or position: an index search, then a scan of headers.
 
 use std::fs::File;
 
@@ -11,7 +11,7 @@ use crate::source::Source;
 use logbus_model::Offset;
 
 impl Segment {
-    /// The last entry of the offset index for which `holds` is true, given that it is true for a prefix.
+    /// Returns the last offset index entry for which `predicate` is true. It must be true for a prefix of the index.
     fn indexed(&self, source: Source, holds: impl Fn(OffsetEntry) -> bool) -> Result<Option<OffsetEntry>, LogError> {
         if let Some(active) = &self.active {
             return IndexView::Memory(active.offsets.entries()).last_where(holds);
@@ -27,7 +27,7 @@ impl Segment {
         IndexView::Memory(window.entries()).last_where(holds)
     }
 
-    /// Position of the first entry whose last offset is at or after `offset`; `None` if there is none.
+    /// Returns the position of the first entry whose last offset is at or after `offset`, if any.
     pub(crate) fn position_of(&self, offset: Offset, source: Source) -> Result<Option<u64>, LogError> {
         let relative = self.relative(offset);
         if let Some(active) = &self.active {
@@ -41,7 +41,7 @@ impl Segment {
         Ok(self.find(offset, source)?.map(|entry| entry.position))
     }
 
-    /// The first entry whose last offset is at or after `offset`.
+    /// Returns the first entry whose last offset is at or after `offset`.
     pub(crate) fn entry_of(&self, offset: Offset) -> Result<Option<LogEntry>, LogError> {
         self.find(offset, Source::Disk)
     }
@@ -58,9 +58,12 @@ impl Segment {
         loop {
             let position = scanner.position();
             match scanner.next()? {
-                // No checksum covers the offset of a batch: those around it tell.
+                // The CRC does not cover a batch's base offset, so check it against the previous batch.
                 Step::Entry(entry) if entry.header.is_some() && entry.base_offset < next => {
-                    return Err(self.torn(position, &format!("offset {} before {next}", entry.base_offset)));
+                    return Err(self.torn(
+                        position,
+                        &format!("unexpected offset {}, expected at least {next}", entry.base_offset),
+                    ));
                 }
                 Step::Entry(entry) if entry.last_offset >= offset => return Ok(Some(entry)),
                 Step::Entry(entry) => next = entry.last_offset.next(),
@@ -70,8 +73,8 @@ impl Segment {
         }
     }
 
-    /// A scanner at an indexed batch. An index has no checksum, so that its word is checked: if the batch that it
-    /// names is not there, the scan begins at the start of the file.
+    /// Returns a scanner at an indexed batch. An index has no checksum, so the entry is verified. If it does not match
+    /// a batch, the scan starts at the beginning of the file.
     fn scanner_at<'a>(
         &'a self,
         entry: Option<OffsetEntry>,
@@ -86,7 +89,7 @@ impl Segment {
         Ok(Scanner::of_headers(file, self.name(), 0, self.size, source))
     }
 
-    /// A scanner at the batch that an index names, if it is there.
+    /// Returns a scanner at the batch that an index entry refers to, or `None` if the entry is wrong.
     fn scanner_where_named<'a>(
         &'a self,
         entry: OffsetEntry,
@@ -107,11 +110,11 @@ impl Segment {
     }
 
     pub(crate) fn torn(&self, position: u64, reason: &str) -> LogError {
-        LogError::corrupt(&self.path(FileKind::Log), format!("no batch at position {position}: {reason}"))
+        LogError::corrupt(&self.path(FileKind::Log), format!("no valid batch at position {position}: {reason}"))
     }
 
-    /// A batch boundary in `(from, most]`, as near to `most` as the index knows, and the offset before which all
-    /// batches up to there lie. `None` if the index has none.
+    /// Returns the last indexed batch boundary in `(from, max_position]`, and an offset above all batches before it.
+    /// `None` if the index has no such entry.
     pub(crate) fn boundary_before(
         &self,
         from: u64,
@@ -120,13 +123,13 @@ impl Segment {
     ) -> Result<Option<(u64, Offset)>, LogError> {
         let found = self.indexed(source, |e| u64::from(e.position) <= most)?;
         let Some(entry) = found.filter(|e| u64::from(e.position) > from) else { return Ok(None) };
-        // What this process wrote, and indexed in memory, is as it is named.
+        // An in-memory entry for data that this process wrote needs no verification.
         let is_own = self.active.is_some() && u64::from(entry.position) >= self.written_from;
         let is_there = is_own || self.scanner_where_named(entry, &*self.file()?, source)?.is_some();
         Ok(is_there.then(|| (u64::from(entry.position), self.base + i64::from(entry.offset))))
     }
 
-    /// The offset after the last entry: the index's last entry, then a walk.
+    /// Returns the offset after the last entry, scanning from the last index entry.
     pub(crate) fn next_offset(&self) -> Result<Offset, LogError> {
         if self.size == 0 {
             return Ok(self.base);

@@ -1,4 +1,4 @@
-//! The times of a segment: its first and largest timestamp, its age, and the search by time.
+//! The timestamps of a segment: first and largest timestamp, age, and lookup by timestamp.
 
 use std::fs;
 
@@ -10,7 +10,7 @@ use crate::scan::{LOOKUP_CHUNK, LogEntry, Scanner, Step};
 use logbus_model::{Offset, TimestampMs};
 
 impl Segment {
-    /// Timestamp of the first batch; none in an empty segment.
+    /// Returns the timestamp of the first batch, or [`TimestampMs::NONE`] if the segment is empty.
     pub(crate) fn first_timestamp(&self) -> Result<TimestampMs, LogError> {
         if let Some(first) = self.first_timestamp.get() {
             return Ok(*first);
@@ -25,7 +25,7 @@ impl Segment {
         }
     }
 
-    /// The largest timestamp; [`TimestampMs::NONE`] if no batch has one.
+    /// Returns the largest timestamp, or [`TimestampMs::NONE`] if no batch has one.
     pub(crate) fn max_timestamp(&self) -> Result<MaxTimestamp, LogError> {
         if let Some(active) = &self.active {
             return Ok(active.max);
@@ -48,7 +48,7 @@ impl Segment {
         Ok(*self.sealed_max.get_or_init(|| max))
     }
 
-    /// Whether a batch is as an entry of the time index names it: an index has no checksum.
+    /// Returns whether a time index entry matches its batch. An index has no checksum.
     fn bears(&self, named: MaxTimestamp) -> Result<bool, LogError> {
         match self.entry_of(named.offset) {
             Ok(entry) => Ok(entry.is_some_and(|entry| names(named, &entry))),
@@ -57,7 +57,7 @@ impl Segment {
         }
     }
 
-    /// The largest timestamp by the batches themselves, as far as they can be read.
+    /// Finds the largest timestamp by scanning the batches, up to the first invalid one.
     fn largest_timestamp(&self, none: MaxTimestamp) -> Result<MaxTimestamp, LogError> {
         let file = self.file()?;
         let mut scanner = Scanner::new(&file, self.name(), 0, self.size, 16 * LOOKUP_CHUNK);
@@ -70,14 +70,15 @@ impl Segment {
         Ok(max)
     }
 
-    /// The largest timestamp, or the file's own time where batches have none: the age for retention.
+    /// Returns the timestamp that retention uses: the largest one, or the file's modification time if batches have
+    /// none.
     pub(crate) fn age_basis(&self) -> Result<TimestampMs, LogError> {
         let max = self.max_timestamp()?.timestamp;
         if max.0 >= 0 { Ok(max) } else { self.last_write() }
     }
 
-    /// Whether the first or the last batch of a sealed segment, which ends at `end`, claims times that cannot be true: an index
-    /// by time is of no use then, nor is the largest claim.
+    /// Returns whether the first or last batch of a sealed segment, which ends at `end`, has an inconsistent max
+    /// timestamp. If so, neither the time index nor the largest timestamp is reliable.
     pub(crate) fn is_misdated(&self, end: Offset) -> Result<bool, LogError> {
         if let Some(known) = self.misdated.get() {
             return Ok(*known);
@@ -86,16 +87,16 @@ impl Segment {
         for offset in [self.base, end + -1] {
             found |= match self.entry_of(offset) {
                 Ok(entry) => entry.is_some_and(|entry| entry.is_misdated()),
-                // What cannot be read says nothing.
+                // A corrupt batch is no evidence either way.
                 Err(LogError::Corrupt { .. }) => false,
                 Err(fault) => return Err(fault),
             };
         }
-        // More may come while it is written.
+        // Do not cache the result for the active segment, which may get more batches.
         Ok(if self.active.is_none() { *self.misdated.get_or_init(|| found) } else { found })
     }
 
-    /// When the file was last written.
+    /// Returns the file's modification time.
     pub(crate) fn last_write(&self) -> Result<TimestampMs, LogError> {
         let path = self.path(FileKind::Log);
         let modified = fs::metadata(&path).and_then(|m| m.modified()).at("stat", &path)?;
@@ -110,8 +111,8 @@ impl Segment {
         }
     }
 
-    /// The first entry that may have a timestamp at or after `timestamp`, at or after `from`. The index is no help where
-    /// batches are misdated.
+    /// Returns the first entry at or after `from` that may have a timestamp at or after `timestamp`. The time index is
+    /// skipped if max timestamps are inconsistent.
     pub(crate) fn entry_of_timestamp(
         &self,
         timestamp: TimestampMs,
@@ -126,7 +127,7 @@ impl Segment {
             Some(named) if self.bears(named)? => named.offset,
             _ => self.base,
         };
-        // The entry at the floor may itself bear the timestamp, and is found by its last offset.
+        // The floor entry may itself have the timestamp. It is found by its last offset.
         let Some(first) = self.entry_of(known.max(from))? else { return Ok(None) };
         let file = self.file()?;
         let mut scanner = Scanner::new(&file, self.name(), first.position, self.size, LOOKUP_CHUNK);
@@ -145,7 +146,7 @@ impl Segment {
     }
 }
 
-/// Whether an entry is the one that a time index names.
+/// Returns whether a time index entry refers to `entry`.
 fn names(named: MaxTimestamp, entry: &LogEntry) -> bool {
     entry.last_offset == named.offset && (entry.header.is_none() || entry.max_timestamp == named.timestamp)
 }

@@ -1,5 +1,5 @@
-//! Checkpoint files of Kafka's quorum: a control batch that begins with SnapshotHeader, batches of records, and a
-//! control batch with SnapshotFooter (`RecordsSnapshotWriter`). A file without its footer is not a checkpoint.
+//! KRaft checkpoint files: a control batch that starts with SnapshotHeader, batches of records, and a control batch
+//! with SnapshotFooter (`RecordsSnapshotWriter`). A file without a footer is invalid.
 
 use std::fs::{self, File};
 use std::io::{BufWriter, Write};
@@ -17,25 +17,25 @@ use logbus_wire::schema::Message as _;
 
 /// A batch is closed once it has this many bytes.
 const BATCH_BYTES: usize = 1 << 20;
-/// What a compressed batch of a checkpoint may grow to; Kafka's metadata batches hold at most 8 MiB.
+/// Maximum decompressed size of a checkpoint batch. Kafka's metadata batches hold at most 8 MiB.
 const MAX_DECOMPRESSED: usize = 64 << 20;
 
-/// What a snapshot's file name says: everything below `end` is in it, and the last of that is of `epoch`.
+/// The ID in a snapshot's file name. The snapshot covers all offsets below `end`, and the last of them has `epoch`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct CheckpointName {
-    /// First offset that is not in it.
+    /// The first offset that the snapshot does not cover.
     pub end: Offset,
-    /// Epoch of the last record in it.
+    /// Epoch of the last record that the snapshot covers.
     pub epoch: LeaderEpoch,
 }
 
 impl CheckpointName {
-    /// `00000000000000001234-0000000007.checkpoint`
+    /// Returns a name such as `00000000000000001234-0000000007.checkpoint`.
     pub fn file_name(&self) -> String {
         format!("{:020}-{:010}.checkpoint", self.end.get(), self.epoch.get())
     }
 
-    /// Reads such a name; `None` for any other file.
+    /// Parses a snapshot's file name. Returns `None` for any other name.
     pub fn parse(name: &str) -> Option<CheckpointName> {
         let (end, epoch) = name.strip_suffix(".checkpoint")?.split_once('-')?;
         let digits = |text: &str, len| text.len() == len && text.bytes().all(|b| b.is_ascii_digit());
@@ -46,10 +46,10 @@ impl CheckpointName {
     }
 }
 
-/// Complete snapshots of a directory, oldest first.
+/// Lists the complete snapshots in a directory, oldest first. A missing directory has none.
 ///
 /// # Errors
-/// [`LogError`] if the directory cannot be listed; one that is not there has none.
+/// [`LogError`] if the directory cannot be listed.
 pub fn checkpoints_in(dir: &Path) -> Result<Vec<(CheckpointName, PathBuf)>, LogError> {
     let entries = match fs::read_dir(dir) {
         Ok(entries) => entries,
@@ -67,7 +67,7 @@ pub fn checkpoints_in(dir: &Path) -> Result<Vec<(CheckpointName, PathBuf)>, LogE
     Ok(found)
 }
 
-/// Writes a checkpoint beside its place (`.part`), to be moved there when it is complete.
+/// Writes a checkpoint to a `.part` file, and renames it once it is complete.
 #[derive(Debug)]
 pub struct CheckpointWriter {
     file: BufWriter<File>,
@@ -80,17 +80,17 @@ pub struct CheckpointWriter {
     control: bool,
 }
 
-/// How a finished checkpoint takes its place.
+/// The durability of a finished checkpoint.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum CommitCheckpoint {
-    /// Synced, renamed, and the directory synced: it is there whatever happens.
+    /// The file is synced and renamed, and the directory is synced, so it survives any crash.
     Durable,
-    /// Synced and renamed; the caller syncs the directory, once for several files.
+    /// The file is synced and renamed. The caller syncs the directory, once for several files.
     WithoutDirectory,
 }
 
 impl CheckpointWriter {
-    /// Begins the checkpoint that will stand at `path`. `last_timestamp` is that of the last record of the log in it.
+    /// Starts a checkpoint for `path`. `last_timestamp` is the timestamp of the last log record that it covers.
     pub fn create(
         path: &Path,
         epoch: LeaderEpoch,
@@ -152,12 +152,12 @@ impl CheckpointWriter {
         self.push(false, None, value)
     }
 
-    /// Adds the footer and puts the file in its place.
+    /// Writes the footer and renames the file into place.
     ///
     /// # Errors
-    /// [`LogError::Io`]: then there is no checkpoint.
+    /// [`LogError::Io`]. No checkpoint is created then.
     pub fn finish(mut self, commit: CommitCheckpoint) -> Result<PathBuf, LogError> {
-        // The footer stands in a batch of its own, also behind a checkpoint without records.
+        // The footer always gets its own batch, even in a checkpoint without records.
         self.flush_batch(true)?;
         let footer = SnapshotFooterRecord { version: 0 }.to_bytes(0);
         self.control(ControlRecordType::SnapshotFooter, &footer)?;
@@ -173,7 +173,7 @@ impl CheckpointWriter {
     }
 }
 
-/// What stands in a checkpoint, header and footer taken off.
+/// A record of a checkpoint, other than its header and footer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum CheckpointRecord<'a> {
     /// A control record.
@@ -182,10 +182,10 @@ pub enum CheckpointRecord<'a> {
     Data(&'a [u8]),
 }
 
-/// Reads a checkpoint and gives each record to `take`; returns the timestamp that its header names.
+/// Reads a checkpoint and passes each record to `visit`. Returns the timestamp from its header.
 ///
 /// # Errors
-/// [`LogError`] if the file cannot be read, is damaged or has no footer, and what `take` returns.
+/// [`LogError`] if the file cannot be read, is corrupt or has no footer, or any error from `visit`.
 pub fn read_checkpoint<E: From<LogError>>(
     path: &Path,
     mut take: impl FnMut(CheckpointRecord<'_>) -> Result<(), E>,
@@ -248,7 +248,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_written_is_read() {
+    fn checkpoints_round_trip() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join(CheckpointName { end: Offset(9), epoch: LeaderEpoch(2) }.file_name());
         let mut writer = CheckpointWriter::create(&path, LeaderEpoch(2), TimestampMs(77), TimestampMs(88)).unwrap();
@@ -256,7 +256,7 @@ mod tests {
         for value in &values {
             writer.record(value).unwrap();
         }
-        assert!(checkpoints_in(dir.path()).unwrap().is_empty(), "an unfinished one does not count");
+        assert!(checkpoints_in(dir.path()).unwrap().is_empty(), "an unfinished checkpoint is not listed");
         writer.finish(CommitCheckpoint::Durable).unwrap();
         assert_eq!(read_all(&path).unwrap(), (TimestampMs(77), values));
         let listed = checkpoints_in(dir.path()).unwrap();
@@ -264,7 +264,7 @@ mod tests {
     }
 
     #[test]
-    fn a_damaged_or_cut_checkpoint_is_refused() {
+    fn rejects_a_corrupt_or_truncated_checkpoint() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("bootstrap.checkpoint");
         let mut writer = CheckpointWriter::create(&path, LeaderEpoch(0), TimestampMs(1), TimestampMs(1)).unwrap();
@@ -281,7 +281,7 @@ mod tests {
     }
 
     #[test]
-    fn only_whole_names_are_snapshots() {
+    fn parses_only_complete_snapshot_names() {
         assert_eq!(CheckpointName::parse("00000000000000000012-0000000003.checkpoint.part"), None);
         assert_eq!(CheckpointName::parse("12-3.checkpoint"), None);
         let name = CheckpointName { end: Offset(12), epoch: LeaderEpoch(3) };

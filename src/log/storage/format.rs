@@ -1,4 +1,4 @@
-//! Formatting directories for a node, as `kafka-storage format --standalone` does.
+//! Formats the directories of a node, like `kafka-storage format --standalone`.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -15,15 +15,15 @@ use logbus_wire::records::control::KRaftVersionRecord;
 use logbus_wire::records::voters::{Endpoint, KRaftVersionFeature, Voter, VotersRecord};
 use logbus_wire::schema::Message as _;
 
-/// Where releases before 4.4 put the first records of a cluster, taken up by its first controller.
+/// The file in which releases before 4.4 store a cluster's bootstrap records, for its first controller to load.
 pub const BOOTSTRAP_CHECKPOINT: &str = "bootstrap.checkpoint";
 /// The directory of the metadata log, in `metadata.log.dir`.
 pub const METADATA_DIR: &str = "__cluster_metadata-0";
 
-/// The snapshot that stands before the log begins: the first voters, and from 4.4 on the first records (KIP-1170).
+/// The snapshot at offset 0. It holds the initial voters and, from 4.4 on, the bootstrap records (KIP-1170).
 pub const FIRST_CHECKPOINT: CheckpointName = CheckpointName { end: Offset::ZERO, epoch: LeaderEpoch(0) };
 
-/// Where a controller is reached by the others.
+/// The endpoint at which other controllers reach a voter.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct VoterEndpoint {
     /// Listener name.
@@ -34,51 +34,52 @@ pub struct VoterEndpoint {
     pub port: u16,
 }
 
-/// One of the first voters of a quorum of several (`--initial-controllers`).
+/// An initial voter of a multi-node quorum (`--initial-controllers`).
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct InitialVoter {
-    /// The node's id.
+    /// The node ID.
     pub id: i32,
-    /// The id that its metadata directory has, or gets.
+    /// The existing or new ID of its metadata directory.
     pub directory_id: Uuid,
-    /// Where the others reach it.
+    /// The voter's endpoint.
     pub endpoint: VoterEndpoint,
 }
 
-/// What to format.
+/// The parameters for formatting.
 #[derive(Clone, Debug)]
 pub struct FormatRequest<'a> {
-    /// The cluster's id.
+    /// The cluster ID.
     pub cluster_id: &'a str,
-    /// The node's id.
+    /// The node ID.
     pub node_id: BrokerId,
     /// Every log directory.
     pub log_dirs: &'a [PathBuf],
-    /// The one that holds the metadata log; one of them, or another.
+    /// The directory of the metadata log. It may be one of `log_dirs`.
     pub metadata_dir: &'a Path,
-    /// The cluster's first records, encoded as values of the metadata log.
+    /// The bootstrap records, encoded as values of the metadata log.
     pub bootstrap: &'a [Bytes],
-    /// Makes the node the only voter of a new quorum, reached there; `None` for nodes that join a quorum or only follow.
+    /// If set, the node is the only voter of a new quorum, with these endpoints. `None` for nodes that join a quorum or
+    /// are observers.
     pub sole_voter: Option<&'a [VoterEndpoint]>,
-    /// Leave directories alone that are formatted for this very node and cluster, instead of refusing.
+    /// Whether to skip directories that are already formatted for this node and cluster, instead of failing.
     pub ignore_formatted: bool,
-    /// The time, for the files' records.
+    /// The timestamp for the records that are written.
     pub now: TimestampMs,
 }
 
-/// What formatting did.
+/// The result of formatting.
 #[derive(Clone, Debug, PartialEq, Eq, Default)]
 pub struct FormatReport {
-    /// Directories formatted now, with the ids they got.
+    /// The newly formatted directories, with their IDs.
     pub formatted: Vec<(PathBuf, Uuid)>,
-    /// Directories that were formatted before.
+    /// The directories that were already formatted.
     pub already: Vec<PathBuf>,
 }
 
-/// Why nothing was formatted, or not all.
+/// An error that prevented some or all directories from being formatted.
 #[derive(Debug, thiserror::Error)]
 pub enum FormatError {
-    /// A directory is formatted, and the request does not say to leave it.
+    /// A directory is already formatted, and `ignore_formatted` is not set.
     #[error("Log directory {} is already formatted. Use --ignore-formatted to ignore this directory and format the others.", .0.display())]
     AlreadyFormatted(PathBuf),
     /// A directory belongs to another node or cluster.
@@ -86,12 +87,12 @@ pub enum FormatError {
     Foreign {
         /// The directory.
         dir: PathBuf,
-        /// Whose it is.
+        /// The node that it belongs to.
         node_id: BrokerId,
-        /// Of which cluster.
+        /// The cluster that it belongs to.
         cluster_id: String,
     },
-    /// The disk.
+    /// A storage error.
     #[error(transparent)]
     Log(#[from] LogError),
 }
@@ -104,11 +105,11 @@ fn all_dirs<'a>(request: &'a FormatRequest<'_>) -> Vec<&'a Path> {
     dirs
 }
 
-/// Formats the directories that are not formatted yet. `meta.properties` is written last in each: until then a
-/// directory counts as empty, so a run that was cut short is simply repeated.
+/// Formats the directories that are not formatted yet. `meta.properties` is written last in each, and a directory
+/// counts as empty until then, so an interrupted run can simply be repeated.
 ///
 /// # Errors
-/// [`FormatError`]; directories before the one that failed may be formatted.
+/// [`FormatError`]. Directories before the failed one may have been formatted.
 pub fn format_storage(
     request: &FormatRequest<'_>,
     new_id: &mut dyn FnMut() -> Uuid,
@@ -116,11 +117,11 @@ pub fn format_storage(
     format_directories(request, &[], new_id)
 }
 
-/// The same for a node of a quorum whose first voters are `voters`, which every node of it must be told alike. The
-/// metadata directory of a voter gets the id that the list has for it.
+/// Like [`format_storage`], for a quorum whose initial voters are `voters`. Every node must be given the same list. A
+/// voter's metadata directory gets its ID from the list.
 ///
 /// # Errors
-/// As [`format_storage`].
+/// See [`format_storage`].
 pub fn format_with_voters(
     request: &FormatRequest<'_>,
     voters: &[InitialVoter],
@@ -201,11 +202,10 @@ fn format_metadata(
     sync_dir(dir)
 }
 
-/// The cluster id and the directory ids of formatted directories, in their order; `None` in place of an id for one that
-/// is not formatted.
+/// Returns the cluster ID and the ID of each directory, in order. An unformatted directory has the ID `None`.
 ///
 /// # Errors
-/// [`FormatError::Foreign`] when a directory is another node's, or two directories disagree about the cluster.
+/// [`FormatError::Foreign`] if a directory belongs to another node, or if two directories have different cluster IDs.
 pub fn storage_ids(node_id: BrokerId, dirs: &[PathBuf]) -> Result<(Option<String>, Vec<Option<Uuid>>), FormatError> {
     let mut cluster: Option<String> = None;
     let mut ids = Vec::with_capacity(dirs.len());
@@ -277,7 +277,7 @@ mod tests {
     }
 
     #[test]
-    fn a_voter_of_several_gets_the_directory_id_that_the_list_has_for_it() {
+    fn an_initial_voter_gets_its_directory_id_from_the_list() {
         let tmp = tempfile::tempdir().unwrap();
         let dirs = [tmp.path().join("a"), tmp.path().join("b")];
         let voter = |id| InitialVoter {
@@ -302,7 +302,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_formatted_stays_as_it_is() {
+    fn formatted_directories_are_not_overwritten() {
         let tmp = tempfile::tempdir().unwrap();
         let dirs = [tmp.path().join("a")];
         format_storage(&request(&dirs, &[]), &mut ids()).unwrap();

@@ -5,7 +5,7 @@ use crate::producers::ProducerRefusal;
 use logbus_wire::batch::{TimestampType, validate_crc};
 
 #[test]
-fn offsets_and_epoch_are_stamped_and_bodies_are_untouched() {
+fn append_assigns_offsets_and_epoch_and_leaves_bodies_unchanged() {
     let dir = tempfile::tempdir().unwrap();
     let mut log = open(dir.path(), LogConfig::default());
     let sent = batch(3, 20);
@@ -29,7 +29,7 @@ fn offsets_and_epoch_are_stamped_and_bodies_are_untouched() {
 }
 
 #[test]
-fn log_append_time_is_stamped_with_a_good_checksum() {
+fn log_append_time_is_set_with_a_valid_crc() {
     let dir = tempfile::tempdir().unwrap();
     let mut log = open(dir.path(), LogConfig::default());
     let sent = batch(3, 20);
@@ -42,7 +42,7 @@ fn log_append_time_is_stamped_with_a_good_checksum() {
 }
 
 #[test]
-fn a_read_returns_whole_batches_from_the_one_that_holds_the_offset_and_none_past_the_bound() {
+fn reads_return_whole_batches_within_the_offset_and_size_limits() {
     let dir = tempfile::tempdir().unwrap();
     for released in [false, true] {
         let mut log =
@@ -63,7 +63,7 @@ fn a_read_returns_whole_batches_from_the_one_that_holds_the_offset_and_none_past
         let slice = log.read(Offset(40), 1 << 20, Offset(60), true).unwrap().unwrap();
         assert_eq!(batches_of(&slice), [40, 50]);
         assert_eq!(slice.upper_bound, Offset(60));
-        // A bound within a batch leaves the batch out.
+        // A batch that contains the max offset is excluded.
         assert_eq!(batches_of(&log.read(Offset(40), 1 << 20, Offset(65), true).unwrap().unwrap()), [40, 50]);
         assert!(log.read(Offset(2000), 100, Offset(2000), true).unwrap().is_none());
         assert!(log.read(Offset(60), 100, Offset(60), true).unwrap().is_none());
@@ -76,7 +76,7 @@ fn a_read_returns_whole_batches_from_the_one_that_holds_the_offset_and_none_past
 }
 
 #[test]
-fn every_offset_is_found_however_the_index_lies() {
+fn finds_every_offset_with_a_sparse_index() {
     let dir = tempfile::tempdir().unwrap();
     let mut log = open(dir.path(), LogConfig { index_interval_bytes: 300, ..LogConfig::default() });
     let mut bases = Vec::new();
@@ -98,7 +98,7 @@ fn every_offset_is_found_however_the_index_lies() {
 }
 
 #[test]
-fn an_index_entry_comes_when_more_than_the_interval_was_written() {
+fn adds_an_index_entry_once_the_interval_is_exceeded() {
     let dir = tempfile::tempdir().unwrap();
     let overhead = batch(1, 2000).len() - 2000;
     for (first, entries) in [(4096, 0), (4097, 1)] {
@@ -167,12 +167,12 @@ fn a_follower_keeps_offsets_and_refuses_those_below_its_end() {
     assert!(matches!(follow(111), Err(AppendError::OutOfOrderOffset { expected: Offset(112), .. })));
     assert_eq!(log.end_offset(), Offset(112));
     assert_eq!(log.leader_epochs(), [(LeaderEpoch(3), Offset(100))]);
-    // An offset in the gap is answered with the next batch there is.
+    // A read at an offset in the gap returns the next batch.
     assert_eq!(batches_of(&log.read(Offset(105), 1 << 20, Offset(112), true).unwrap().unwrap()), [110]);
 }
 
 #[test]
-fn an_idempotent_batch_sent_again_is_answered_with_its_first_offsets() {
+fn a_duplicate_batch_returns_its_original_offsets() {
     let dir = tempfile::tempdir().unwrap();
     let mut log = open(dir.path(), LogConfig::default());
     append(&mut log, &batch(5, 10));
@@ -183,11 +183,11 @@ fn an_idempotent_batch_sent_again_is_answered_with_its_first_offsets() {
     assert_eq!((again.first_offset.0, again.last_offset.0), (5, 7));
     assert_eq!(log.end_offset(), Offset(10));
     assert!(matches!(try_append(&mut log, &of_producer(1, 0, 9, 1, false)), Err(AppendError::Producer(_))));
-    assert!(append(&mut log, &batch(1, 1)).bytes > 0, "a refusal does not fence the log");
+    assert!(append(&mut log, &batch(1, 1)).bytes > 0, "a rejected batch does not fence the log");
 }
 
 #[test]
-fn aborted_transactions_are_found_by_the_range_that_they_touch() {
+fn finds_the_aborted_transactions_that_overlap_a_range() {
     let dir = tempfile::tempdir().unwrap();
     let mut log = open(dir.path(), LogConfig { segment_bytes: 400, ..LogConfig::default() });
     append(&mut log, &of_producer(1, 0, 0, 2, true)); // 0-1
@@ -224,7 +224,7 @@ fn a_failed_write_fences_the_log() {
 }
 
 #[test]
-fn an_idle_log_has_no_file_open_and_none_made() {
+fn an_idle_log_opens_and_creates_no_files() {
     let dir = tempfile::tempdir().unwrap();
     let mut log = open(dir.path(), LogConfig::default());
     assert_eq!(std::fs::read_dir(dir.path()).unwrap().count(), 0);
@@ -241,7 +241,7 @@ fn an_idle_log_has_no_file_open_and_none_made() {
     assert_eq!(contents(&log), [(0, 1), (1, 1)]);
     drop(log);
     let (log, _) = reopen(dir.path(), LogConfig::default(), RecoverySpec::default());
-    assert_eq!(open_files(), 0, "nor has one that was opened only");
+    assert_eq!(open_files(), 0, "a reopened log has no open files either");
     assert_eq!(contents(&log), [(0, 1), (1, 1)]);
 }
 
@@ -260,11 +260,11 @@ fn a_failed_sync_fences_the_log_and_is_not_tried_again() {
     assert!(log.fence_cause().is_some_and(|cause| cause.contains("disk on fire")));
     assert!(matches!(log.flush_ticket(), Err(LogError::Fenced { .. })));
     assert!(matches!(try_append(&mut log, &batch(1, 1)), Err(AppendError::Log(LogError::Fenced { .. }))));
-    assert_eq!(contents(&log), [(0, 2), (2, 1)], "what was written can still be read");
+    assert_eq!(contents(&log), [(0, 2), (2, 1)], "existing records are still readable");
 }
 
 #[test]
-fn of_two_syncs_the_one_that_succeeds_does_not_hide_the_failure_of_the_other() {
+fn a_successful_sync_does_not_hide_a_concurrent_failure() {
     let dir = tempfile::tempdir().unwrap();
     let mut log = open(dir.path(), LogConfig::default());
     append(&mut log, &batch(1, 1));
@@ -276,7 +276,7 @@ fn of_two_syncs_the_one_that_succeeds_does_not_hide_the_failure_of_the_other() {
 }
 
 #[test]
-fn a_new_segments_name_is_synced_by_every_flush_until_one_succeeded() {
+fn every_flush_syncs_the_directory_until_one_succeeds() {
     let dir = tempfile::tempdir().unwrap();
     let mut log = open(dir.path(), LogConfig::default());
     append(&mut log, &batch(1, 1));
@@ -289,7 +289,7 @@ fn a_new_segments_name_is_synced_by_every_flush_until_one_succeeded() {
 }
 
 #[test]
-fn a_sync_that_began_before_a_cut_claims_nothing_about_what_came_after() {
+fn a_sync_started_before_a_truncation_does_not_advance_the_recovery_point() {
     let dir = tempfile::tempdir().unwrap();
     let mut log = open(dir.path(), LogConfig::default());
     append(&mut log, &batch(2, 1));
@@ -307,7 +307,7 @@ fn an_idle_log_takes_less_than_a_kibibyte() {
 }
 
 #[test]
-fn what_was_written_lately_is_hot_and_what_was_found_at_the_start_is_not() {
+fn only_recently_written_data_is_hot() {
     let dir = tempfile::tempdir().unwrap();
     let config = LogConfig { segment_bytes: 20 << 20, ..LogConfig::default() };
     let mut log = open(dir.path(), config.clone());
@@ -327,7 +327,7 @@ fn what_was_written_lately_is_hot_and_what_was_found_at_the_start_is_not() {
 }
 
 #[test]
-fn the_bytes_of_a_range_come_at_once_when_they_are_in_memory() {
+fn a_resident_range_is_read_without_blocking() {
     let dir = tempfile::tempdir().unwrap();
     let mut log = open(dir.path(), LogConfig::default());
     append(&mut log, &batch(3, 100));
@@ -340,9 +340,9 @@ fn the_bytes_of_a_range_come_at_once_when_they_are_in_memory() {
 
 #[test]
 fn a_range_of_an_old_segment_with_a_gap_in_the_page_cache_is_not_resident() {
-    // In the tree that is built: what holds temporary files may live in memory, where pages never go.
+    // Use the source tree, because the temporary directory may be a tmpfs, which never evicts pages.
     let file = Arc::new(tempfile::tempfile_in(env!("CARGO_MANIFEST_DIR")).unwrap());
-    // Pages of what is written at once may be kept, and let go of, in pieces of 2 MiB.
+    // The pages of one large write may be cached and evicted in folios of 2 MiB.
     let len = 16 << 20;
     std::os::unix::fs::FileExt::write_all_at(&*file, &vec![7; len], 0).unwrap();
     file.sync_data().unwrap();
@@ -357,7 +357,7 @@ fn a_range_of_an_old_segment_with_a_gap_in_the_page_cache_is_not_resident() {
         )
     };
     assert!(old.is_resident());
-    // The look itself makes the kernel read ahead, and a fast disk has that done before the answer: so several tries.
+    // The probe triggers read-ahead, which a fast disk may complete before the probe returns. So try several times.
     let gap_is_seen = (0..50).any(|_| {
         let_go(len / 4, len / 2).unwrap();
         !old.is_resident()
@@ -366,13 +366,13 @@ fn a_range_of_an_old_segment_with_a_gap_in_the_page_cache_is_not_resident() {
 }
 
 #[test]
-fn appended_ranges_are_told_once_and_over_segments() {
+fn appended_ranges_are_reported_once_across_segments() {
     let root = tempfile::tempdir().unwrap();
     let one = batch(1, 1000);
     let size = one.len() as u64;
     let mut log = open(root.path(), LogConfig { segment_bytes: 3 * size, ..LogConfig::default() });
     append(&mut log, &one);
-    assert!(log.take_appended(2 * size).unwrap().is_empty(), "not yet so much");
+    assert!(log.take_appended(2 * size).unwrap().is_empty(), "below the minimum size");
     (0..4).for_each(|_| _ = append(&mut log, &one));
     assert_eq!(log.segment_count(), 2);
     let lengths = |log: &mut Log| log.take_appended(1).unwrap().iter().map(CachedRange::len).collect::<Vec<_>>();
@@ -382,5 +382,5 @@ fn appended_ranges_are_told_once_and_over_segments() {
     assert_eq!(lengths(&mut log), [size]);
     log.truncate_to(Offset(4), NOW).unwrap();
     append(&mut log, &one);
-    assert_eq!(lengths(&mut log), [size], "what was cut off and written anew");
+    assert_eq!(lengths(&mut log), [size], "the range that was truncated and rewritten");
 }

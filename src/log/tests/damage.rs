@@ -1,4 +1,4 @@
-//! What stands in a log and is not what was written.
+//! Tests of corrupt data in a log.
 
 use super::*;
 use std::fs;
@@ -7,7 +7,7 @@ const LOG: &str = "00000000000000000000.log";
 const TORN_ONLY: RecoverySpec = RecoverySpec { only_torn: true, ..CLEAN_NOT };
 const CLEAN_NOT: RecoverySpec = RecoverySpec { clean_shutdown: false, ..CLEAN };
 
-/// A log of so many batches of one record. Gives the bytes of one.
+/// Writes a log of single-record batches. Returns the size of one batch.
 fn written(dir: &Path, batches: usize) -> usize {
     let mut log = open(dir, LogConfig { index_interval_bytes: 1, ..LogConfig::default() });
     let one = batch(1, 600);
@@ -23,25 +23,25 @@ fn change(dir: &Path, edit: impl FnOnce(&mut Vec<u8>)) {
 }
 
 #[test]
-fn sound_batches_behind_a_damaged_one_are_not_cut_off() {
+fn valid_batches_after_a_corrupt_one_are_not_truncated() {
     let dir = tempfile::tempdir().unwrap();
     let one = written(dir.path(), 9);
     change(dir.path(), |bytes| bytes[4 * one + 100] ^= 4);
     let before = fs::read(dir.path().join(LOG)).unwrap();
     let refused = Log::open(dir.path(), Arc::default(), TORN_ONLY, NOW).unwrap_err().to_string();
-    let expected = format!("the batch at position {}, offset 4, is damaged", 4 * one);
+    let expected = format!("invalid batch at position {}, offset 4 (", 4 * one);
     assert!(refused.contains(&expected) && refused.contains(&format!("follow at position {}", 5 * one)), "{refused}");
     assert!(fs::read(dir.path().join(LOG)).unwrap() == before, "nothing is changed");
     let (log, _) = reopen(dir.path(), LogConfig::default(), CLEAN_NOT);
-    assert_eq!(log.end_offset(), Offset(4), "where others have the rest, it may go");
+    assert_eq!(log.end_offset(), Offset(4), "truncation is allowed if other replicas have the data");
 }
 
 #[test]
-fn what_a_crash_tore_is_cut_off_also_where_a_later_page_came_to_the_disk() {
+fn a_torn_write_is_truncated_even_if_a_later_page_reached_the_disk() {
     for (name, edit) in [
-        ("nothing behind", (|bytes, one| bytes[8 * one + 100] ^= 4) as fn(&mut Vec<u8>, usize)),
+        ("nothing after", (|bytes, one| bytes[8 * one + 100] ^= 4) as fn(&mut Vec<u8>, usize)),
         ("half a batch", |bytes, one| bytes.truncate(8 * one + one / 2)),
-        ("zeros behind", |bytes, one| bytes[4 * one + 100..].fill(0)),
+        ("zeros after", |bytes, one| bytes[4 * one + 100..].fill(0)),
         ("zeros between", |bytes, _| bytes[4096..8192].fill(0)),
     ] {
         let dir = tempfile::tempdir().unwrap();
@@ -57,7 +57,7 @@ fn what_a_crash_tore_is_cut_off_also_where_a_later_page_came_to_the_disk() {
 }
 
 #[test]
-fn a_range_is_checked_once_after_a_start_and_what_is_written_never() {
+fn existing_data_is_verified_once_and_new_data_never() {
     let dir = tempfile::tempdir().unwrap();
     let one = written(dir.path(), 9);
     let (mut log, _) = reopen(dir.path(), LogConfig::default(), CLEAN);
@@ -80,7 +80,7 @@ fn a_range_is_checked_once_after_a_start_and_what_is_written_never() {
 }
 
 #[test]
-fn a_wrong_checksum_or_offset_is_found_and_the_batches_around_it_are_served() {
+fn detects_a_bad_crc_or_offset_and_serves_the_other_batches() {
     type Edit = fn(&mut Vec<u8>, usize);
     let cases: [(&str, Edit); 4] = [
         ("value", |bytes, one| bytes[4 * one + 300] ^= 1),
@@ -106,7 +106,7 @@ fn a_wrong_checksum_or_offset_is_found_and_the_batches_around_it_are_served() {
 }
 
 #[test]
-fn damage_below_a_checkpoint_leaves_no_hole_before_later_segments() {
+fn corruption_below_a_checkpoint_leaves_no_gap_before_later_segments() {
     let dir = tempfile::tempdir().unwrap();
     let config = LogConfig { segment_bytes: 5000, index_interval_bytes: 1, ..LogConfig::default() };
     let mut log = open(dir.path(), config.clone());
@@ -114,7 +114,7 @@ fn damage_below_a_checkpoint_leaves_no_hole_before_later_segments() {
     (0..20).for_each(|_| assert!(append(&mut log, &one).bytes > 0));
     assert!(log.segment_count() >= 3);
     log.close_clean(NOW).unwrap();
-    // The last batch that the checkpoint vouches for, in the first segment of several.
+    // Corrupt the last batch below the checkpoint, in the first of several segments.
     let trusted = Offset(5);
     change(dir.path(), |bytes| bytes[4 * one.len() + 100] ^= 4);
     let (log, report) = reopen(dir.path(), config, RecoverySpec { recovery_point: trusted, ..CLEAN_NOT });

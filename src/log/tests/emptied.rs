@@ -1,4 +1,4 @@
-//! An offset never goes back: what was deleted has had its offsets, whoever deleted it and however the process ended.
+//! The log end offset never goes back, however the records were deleted and however the process ended.
 
 use super::*;
 use std::fs;
@@ -20,7 +20,7 @@ const OLD: LogConfig = LogConfig {
 };
 const LATER: TimestampMs = TimestampMs(NOW.0 + 1_000_000);
 
-/// A log with records at 0 to 4, of a producer with an id.
+/// Creates a log with records at offsets 0 to 4 from an idempotent producer.
 fn five(dir: &Path, config: LogConfig) -> Log {
     let mut log = open(dir, config);
     append(&mut log, &of_producer(1, 0, 0, 3, false));
@@ -32,14 +32,14 @@ fn span(log: &Log) -> (i64, i64) {
     (log.start_offset().0, log.end_offset().0)
 }
 
-/// Ends the log, in order or not, and opens it as its directory would: gives the log and what was noted.
+/// Reopens the log after a clean or unclean shutdown. Returns the log and the recovery notes.
 fn again(mut log: Log, config: LogConfig, in_order: bool) -> (Log, Vec<String>) {
     let dir = log.dir().to_owned();
     let spec = if in_order {
         let recovery_point = log.close_clean(LATER).unwrap();
         RecoverySpec { recovery_point, ..CLEAN }
     } else {
-        // Nothing of what the checkpoints are to say is written.
+        // No checkpoint was written.
         RecoverySpec::default()
     };
     drop(log);
@@ -48,7 +48,7 @@ fn again(mut log: Log, config: LogConfig, in_order: bool) -> (Log, Vec<String>) 
 }
 
 #[test]
-fn a_log_that_retention_emptied_goes_on_where_it_ended() {
+fn a_log_emptied_by_retention_keeps_its_end_offset() {
     let by_size = LogConfig { retention_ms: None, retention_bytes: Some(0), ..OLD };
     let by_hand = LogConfig { retention_ms: None, delete_old_segments: false, ..OLD };
     for config in [OLD, by_size, by_hand.clone()] {
@@ -61,30 +61,33 @@ fn a_log_that_retention_emptied_goes_on_where_it_ended() {
             assert_eq!(log.delete_old_segments(Offset(5), LATER).unwrap().len(), 1);
             log.purge_retired(LATER).unwrap();
             assert_eq!((span(&log), log.size()), ((5, 5), 0));
-            assert!(dir.path().join("00000000000000000005.log").exists(), "the name tells, as Kafka's does");
+            assert!(
+                dir.path().join("00000000000000000005.log").exists(),
+                "the file name holds the end offset, as in Kafka"
+            );
             for _ in 0..2 {
                 let notes;
                 (log, notes) = again(log, config.clone(), in_order);
-                assert_eq!((span(&log), notes), ((5, 5), vec![]), "in order: {in_order}");
+                assert_eq!((span(&log), notes), ((5, 5), vec![]), "clean shutdown: {in_order}");
             }
-            assert!(append(&mut log, &of_producer(1, 0, 3, 2, false)).duplicate, "the producer is remembered");
+            assert!(append(&mut log, &of_producer(1, 0, 3, 2, false)).duplicate, "the producer state is preserved");
             assert_eq!(append(&mut log, &of_producer(1, 0, 5, 1, false)).first_offset, Offset(5));
         }
     }
 }
 
 #[test]
-fn disk_usage_that_takes_the_last_closed_segment_leaves_the_end() {
+fn disk_usage_retention_of_the_last_closed_segment_keeps_the_end_offset() {
     let dir = tempfile::tempdir().unwrap();
     let mut log = five(dir.path(), OLD);
-    // The written segment has a name in memory alone, as after a roll that came to no write.
+    // The active segment has no file yet, as after a roll without a write.
     log.roll(Offset(5), NOW).unwrap();
     assert!(log.delete_oldest_closed(Offset(5)).unwrap().is_some());
     assert_eq!(span(&again(log, OLD, false).0), (5, 5));
 }
 
 #[test]
-fn a_log_that_was_begun_anew_is_there_after_a_start() {
+fn a_fully_truncated_log_keeps_its_offsets_after_a_restart() {
     for at in [0, 3, 5, 90] {
         let dir = tempfile::tempdir().unwrap();
         let mut log = five(dir.path(), OLD);
@@ -97,7 +100,8 @@ fn a_log_that_was_begun_anew_is_there_after_a_start() {
     }
 }
 
-/// What earlier versions left of a log that retention had emptied: all but the file that is named after its end.
+/// Recreates what earlier versions left of a log emptied by retention: everything except the segment at the log end
+/// offset.
 fn without_segments(log: Log, in_order: bool) -> std::path::PathBuf {
     let dir = log.dir().to_owned();
     if in_order {
@@ -111,7 +115,7 @@ fn without_segments(log: Log, in_order: bool) -> std::path::PathBuf {
 }
 
 #[test]
-fn a_directory_that_an_earlier_version_left_without_segments_is_mended() {
+fn repairs_a_directory_that_an_earlier_version_left_without_segments() {
     for in_order in [true, false] {
         let root = tempfile::tempdir().unwrap();
         let mut log = five(root.path(), OLD);
@@ -121,15 +125,15 @@ fn a_directory_that_an_earlier_version_left_without_segments_is_mended() {
         let spec = RecoverySpec { clean_shutdown: in_order, ..RecoverySpec::default() };
         let (log, report) = Log::open(&dir, Arc::new(OLD), spec, LATER).unwrap();
         assert_eq!((span(&log), log.lost_end()), ((5, 5), Offset(0)));
-        assert!(report.notes.len() == 1 && report.notes[0].contains("goes on at 5"), "{:?}", report.notes);
+        assert!(report.notes.len() == 1 && report.notes[0].contains("continues at offset 5"), "{:?}", report.notes);
         let (mut log, notes) = again(log, OLD, false);
-        assert_eq!((span(&log), notes), ((5, 5), vec![]), "it is so for good");
-        assert!(append(&mut log, &of_producer(1, 0, 3, 2, false)).duplicate, "the producer is remembered");
+        assert_eq!((span(&log), notes), ((5, 5), vec![]), "the repair is permanent");
+        assert!(append(&mut log, &of_producer(1, 0, 3, 2, false)).duplicate, "the producer state is preserved");
     }
 }
 
 #[test]
-fn where_records_are_lost_each_file_that_is_left_tells_the_end() {
+fn each_remaining_file_reveals_the_end_offset_of_a_lost_log() {
     let emptied = |keep: &str| {
         let root = tempfile::tempdir().unwrap();
         let mut log = five(root.path(), OLD);

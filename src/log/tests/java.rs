@@ -1,4 +1,5 @@
-//! Byte for byte against files that Apache Kafka wrote (`tests/fixtures/segments`, made by `Generate.java` there).
+//! Byte-for-byte comparisons with files written by Apache Kafka (`tests/fixtures/segments`, created by `Generate.java`
+//! there).
 
 use super::*;
 use crate::inspect::{IndexReader, LoadedBatch, SegmentReader, SegmentStep, read_snapshot};
@@ -22,7 +23,7 @@ fn config() -> LogConfig {
     }
 }
 
-/// Appends what Kafka was given.
+/// Appends the same batches that Kafka was given.
 fn append_input(log: &mut Log) {
     let input = fs::read(fixtures().join("kafka-log/input.bin")).unwrap();
     let mut rest = input.as_slice();
@@ -66,7 +67,7 @@ fn copy_of_kafkas_log(to: &Path) {
 }
 
 #[test]
-fn every_file_is_byte_for_byte_what_kafka_makes_of_the_same_batches() {
+fn every_file_matches_kafkas_byte_for_byte() {
     let dir = tempfile::tempdir().unwrap();
     let mut log = open(dir.path(), config());
     append_input(&mut log);
@@ -75,7 +76,7 @@ fn every_file_is_byte_for_byte_what_kafka_makes_of_the_same_batches() {
 }
 
 #[test]
-fn idle_releases_and_checkpoints_on_the_way_change_no_record_and_no_index_lookup() {
+fn idle_release_and_checkpoint_do_not_change_the_contents() {
     let dir = tempfile::tempdir().unwrap();
     let mut log = open(dir.path(), config());
     append_input(&mut log);
@@ -86,7 +87,7 @@ fn idle_releases_and_checkpoints_on_the_way_change_no_record_and_no_index_lookup
 }
 
 #[test]
-fn kafkas_log_is_opened_after_a_clean_stop_and_left_as_it_was() {
+fn opens_kafkas_log_after_a_clean_shutdown_without_changing_it() {
     let dir = tempfile::tempdir().unwrap();
     copy_of_kafkas_log(dir.path());
     let (mut log, report) = reopen(dir.path(), config(), CLEAN);
@@ -104,7 +105,7 @@ fn kafkas_log_is_opened_after_a_clean_stop_and_left_as_it_was() {
 }
 
 #[test]
-fn what_is_rebuilt_from_the_segments_alone_is_what_kafka_wrote() {
+fn files_rebuilt_from_the_segments_match_kafkas() {
     let dir = tempfile::tempdir().unwrap();
     copy_of_kafkas_log(dir.path());
     for (name, _) in files(dir.path()) {
@@ -114,7 +115,7 @@ fn what_is_rebuilt_from_the_segments_alone_is_what_kafka_wrote() {
     }
     let (mut log, _) = reopen(dir.path(), config(), RecoverySpec::default());
     log.close_clean(NOW).unwrap();
-    // Kafka keeps the snapshot of every segment; one that is gone is not made again but for the end.
+    // Kafka keeps a snapshot for every segment. Only the one at the log end offset is recreated.
     for (name, kafkas) in files(&fixtures().join("kafka-log/t-0")) {
         let ours = fs::read(dir.path().join(&name));
         if !name.ends_with(".snapshot") || name.starts_with("00000000000000000208") {
@@ -181,9 +182,9 @@ fn a_log_of_old_messages_is_recovered_read_and_searched_by_time() {
             assert!(log.read(Offset(offset), 1 << 20, Offset(end), true).unwrap().is_some());
         }
         let found = log.offset_for_timestamp(TimestampMs(1_700_000_000_015)).unwrap();
-        // 20 ms after the first record of each set of four is its third.
+        // In each set of four records, the third is 20 ms after the first.
         assert_eq!(found.map(|f| f.offset.0), (magic == 1).then_some(2));
-        // A batch of today may follow.
+        // A magic 2 batch can be appended.
         assert_eq!(append(&mut log, &batch(1, 10)).first_offset, Offset(end));
     }
 }

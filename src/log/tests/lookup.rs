@@ -1,4 +1,4 @@
-//! Finding batches in sealed segments, whose index is a file.
+//! Tests of lookups in sealed segments, whose index is on disk.
 
 use rustix::fs::{Advice, fadvise};
 
@@ -6,7 +6,7 @@ use super::*;
 
 const BATCHES: i64 = 3000;
 
-/// A log at rest with a record a batch, each of them in the index: three windows of it.
+/// Creates an idle log of single-record batches. Every batch is indexed, which fills three index windows.
 fn sealed(dir: &Path) -> Log {
     let mut log = open(dir, LogConfig { index_interval_bytes: 1, ..LogConfig::default() });
     (0..BATCHES).for_each(|_| _ = append(&mut log, &batch(1, 500)));
@@ -20,7 +20,7 @@ fn three_from(log: &Log, source: Source, offset: i64) -> Result<Vec<i64>, ReadEr
 }
 
 #[test]
-fn every_batch_is_found_forwards_backwards_and_by_leaps() {
+fn finds_every_batch_forwards_backwards_and_in_random_order() {
     let dir = tempfile::tempdir().unwrap();
     let log = sealed(dir.path());
     let all = 0..BATCHES - 2;
@@ -30,21 +30,21 @@ fn every_batch_is_found_forwards_backwards_and_by_leaps() {
 }
 
 #[test]
-fn a_reader_that_goes_on_does_not_read_the_index_file_again() {
+fn a_sequential_reader_does_not_reread_the_index_file() {
     let dir = tempfile::tempdir().unwrap();
     let log = sealed(dir.path());
     three_from(&log, Source::Disk, 10).unwrap();
     let index = dir.path().join("00000000000000000000.index");
     std::fs::remove_file(&index).unwrap();
-    // A link to itself cannot be opened.
+    // A symlink to itself cannot be opened.
     std::os::unix::fs::symlink(&index, &index).unwrap();
     assert_eq!(three_from(&log, Source::Disk, 900).unwrap(), [900, 901, 902]);
     assert!(three_from(&log, Source::Disk, 2000).is_err());
 }
 
 #[test]
-fn a_lookup_that_may_not_wait_finds_its_batches_once_what_it_names_is_warmed() {
-    // In the tree that is built: what holds temporary files may live in memory, where pages never go.
+fn a_non_blocking_lookup_succeeds_after_warming() {
+    // Use the source tree, because the temporary directory may be a tmpfs, which never evicts pages.
     let dir = tempfile::tempdir_in(env!("CARGO_MANIFEST_DIR")).unwrap();
     let log = sealed(dir.path());
     for entry in std::fs::read_dir(dir.path()).unwrap() {

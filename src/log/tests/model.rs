@@ -1,4 +1,5 @@
-//! Any history of appends, reads, truncations, deletions, restarts and crashes, against a plain list of batches.
+//! Compares the log with a plain list of batches over random appends, reads, truncations, deletions, restarts and
+//! crashes.
 
 use super::*;
 use proptest::prelude::*;
@@ -17,7 +18,7 @@ enum Step {
     Release,
     Checkpoint,
     CloseAndOpen,
-    /// The process dies; this many bytes of what was not flushed are lost.
+    /// A crash that loses this many unflushed bytes.
     Crash {
         lost: usize,
     },
@@ -62,14 +63,14 @@ fn crash(log: Log, dir: &Path, lost: usize) -> (Log, i64) {
     let spec = RecoverySpec { recovery_point, log_start_offset: start, ..RecoverySpec::default() };
     let (log, _) = reopen(dir, config(), spec);
     let end = log.end_offset().0;
-    assert!(end >= recovery_point.0, "what was flushed is there");
+    assert!(end >= recovery_point.0, "flushed records must survive");
     (log, end)
 }
 
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(25))]
     #[test]
-    fn the_log_holds_what_the_model_holds(steps in proptest::collection::vec(step(), 1..80)) {
+    fn the_log_matches_the_model(steps in proptest::collection::vec(step(), 1..80)) {
         let dir = tempfile::tempdir().unwrap();
         let mut log = open(dir.path(), config());
         let mut model: Vec<(i64, i32)> = Vec::new();
@@ -129,7 +130,7 @@ proptest! {
                     model.retain(|(base, records)| base + i64::from(*records) <= end);
                 }
             }
-            // The sequence goes on from what the log remembers, and where it never had a record from 0.
+            // Continue from the log's producer state, or from 0 if the log never had a record.
             let forgotten = if log.end_offset() == Offset::ZERO { 0 } else { sequence };
             sequence = log.producer_states().get(ProducerId(1)).map_or(forgotten, |entry| entry.next_sequence().0);
             prop_assert_eq!(contents(&log), model.clone());

@@ -27,9 +27,9 @@ fn a_clean_close_needs_no_scan() {
 }
 
 #[test]
-fn a_producers_last_five_batches_are_known_after_a_start_and_after_a_cut() {
+fn a_producers_last_five_batches_survive_restart_and_truncation() {
     let dir = tempfile::tempdir().unwrap();
-    // Small segments, so that the five stand in two of them.
+    // Small segments, so that the five batches span two of them.
     let config = LogConfig { segment_bytes: 400, ..LogConfig::default() };
     let mut log = open(dir.path(), config.clone());
     for i in 0..12 {
@@ -42,13 +42,16 @@ fn a_producers_last_five_batches_are_known_after_a_start_and_after_a_cut() {
         assert!(append(&mut log, &of_producer(1, 0, i * 2, 2, false)).duplicate, "batch {i} of producer 1");
         assert!(append(&mut log, &of_producer(2, 0, i, 1, false)).duplicate, "batch {i} of producer 2");
     }
-    assert!(try_append(&mut log, &of_producer(1, 0, 12, 2, false)).is_err(), "the sixth is forgotten");
+    assert!(try_append(&mut log, &of_producer(1, 0, 12, 2, false)).is_err(), "the sixth batch is not retained");
     log.truncate_to(Offset(33), NOW).unwrap();
-    assert!(append(&mut log, &of_producer(1, 0, 14, 2, false)).duplicate, "what is left is known after a cut");
+    assert!(
+        append(&mut log, &of_producer(1, 0, 14, 2, false)).duplicate,
+        "the remaining batches are still detected after a truncation"
+    );
 }
 
 #[test]
-fn a_torn_tail_is_cut_at_whatever_byte_it_ends() {
+fn truncates_a_tail_torn_at_any_byte() {
     let dir = tempfile::tempdir().unwrap();
     let path = dir.path().join("p");
     let before = written(&path, 4);
@@ -68,7 +71,7 @@ fn a_torn_tail_is_cut_at_whatever_byte_it_ends() {
 }
 
 #[test]
-fn garbage_and_zeros_at_the_end_are_cut() {
+fn truncates_trailing_garbage_and_zeros() {
     let dir = tempfile::tempdir().unwrap();
     for (name, tail) in [("zeros", vec![0u8; 5000]), ("ones", vec![0xff; 300]), ("text", b"hello world".repeat(9))] {
         let path = dir.path().join(name);
@@ -80,13 +83,13 @@ fn garbage_and_zeros_at_the_end_are_cut() {
         let (log, report) = reopen(&path, LogConfig::default(), RecoverySpec::default());
         assert_eq!(contents(&log), before);
         assert_eq!(report.truncated_bytes, tail.len() as u64);
-        assert!(report.notes[0].contains(&format!("cut at position {good}")), "{:?}", report.notes);
+        assert!(report.notes[0].contains(&format!("at position {good},")), "{:?}", report.notes);
         assert_eq!(fs::metadata(path.join(LOG)).unwrap().len(), good as u64);
     }
 }
 
 #[test]
-fn a_flipped_bit_ends_the_log_before_it_and_later_segments_go() {
+fn a_flipped_bit_truncates_the_log_and_deletes_later_segments() {
     let dir = tempfile::tempdir().unwrap();
     let mut log = open(dir.path(), LogConfig { segment_bytes: 1000, ..LogConfig::default() });
     (0..40).for_each(|_| assert!(append(&mut log, &batch(1, 50)).bytes > 0));
@@ -100,7 +103,7 @@ fn a_flipped_bit_ends_the_log_before_it_and_later_segments_go() {
     let (mut log, report) = reopen(dir.path(), LogConfig::default(), RecoverySpec::default());
     assert_eq!(log.end_offset(), second + 1);
     assert_eq!(report.notes.len(), 2, "{:?}", report.notes);
-    assert!(report.notes[0].contains("checksum") && report.notes[1].contains("later segments"));
+    assert!(report.notes[0].contains("CRC mismatch") && report.notes[1].contains("segments after an invalid batch"));
     assert_eq!(log.segment_count(), 2);
     append(&mut log, &batch(1, 50));
     assert_eq!(contents(&log).len() as i64, log.end_offset().0);
@@ -118,14 +121,14 @@ fn a_missing_index_is_rebuilt_byte_for_byte() {
         assert!(!original.is_empty());
         fs::remove_file(&path).unwrap();
         let (mut log, report) = reopen(dir.path(), LogConfig::default(), CLEAN);
-        assert_eq!(report.notes, [format!("{name} was missing: rebuilt")]);
+        assert_eq!(report.notes, [format!("rebuilt missing index {name}")]);
         assert_eq!(fs::read(&path).unwrap(), original);
         log.close_clean(NOW).unwrap();
     }
 }
 
 #[test]
-fn only_what_came_after_the_checkpoint_is_scanned() {
+fn only_data_after_the_checkpoint_is_scanned() {
     let dir = tempfile::tempdir().unwrap();
     let mut log = open(dir.path(), LogConfig::default());
     let size = batch(1, 2000).len() as u64;
@@ -141,7 +144,7 @@ fn only_what_came_after_the_checkpoint_is_scanned() {
     assert!(report.scanned_bytes <= 14 * size, "{} of {}", report.scanned_bytes, 110 * size);
     assert_eq!(contents(&log), before);
     assert_eq!(log.recovery_point(), recovery_point);
-    // What is rebuilt is what a scan of the whole gives.
+    // The rebuilt indexes match those from a full scan.
     let index = fs::read(dir.path().join("00000000000000000000.index")).unwrap();
     let times = fs::read(dir.path().join("00000000000000000000.timeindex")).unwrap();
     drop(log);
@@ -151,7 +154,7 @@ fn only_what_came_after_the_checkpoint_is_scanned() {
 }
 
 #[test]
-fn a_stale_or_a_boastful_checkpoint_does_no_harm() {
+fn a_checkpoint_that_is_too_low_or_too_high_is_harmless() {
     let dir = tempfile::tempdir().unwrap();
     let before = written(dir.path(), 200);
     for point in [0, 7, 399, 100_000] {
@@ -168,7 +171,7 @@ fn a_stale_or_a_boastful_checkpoint_does_no_harm() {
 }
 
 #[test]
-fn a_checkpoint_past_a_torn_tail_is_found_out() {
+fn detects_a_checkpoint_beyond_a_torn_tail() {
     let dir = tempfile::tempdir().unwrap();
     let before = written(dir.path(), 200);
     let path = dir.path().join(LOG);
@@ -178,7 +181,7 @@ fn a_checkpoint_past_a_torn_tail_is_found_out() {
     fs::OpenOptions::new().write(true).open(&path).unwrap().set_len(len - 10).unwrap();
     let (log, report) = reopen(dir.path(), LogConfig::default(), spec);
     assert_eq!(contents(&log), before[..199]);
-    assert!(report.notes.iter().any(|note| note.contains("not trusted")), "{:?}", report.notes);
+    assert!(report.notes.iter().any(|note| note.contains("ignored the checkpoint and")), "{:?}", report.notes);
 }
 
 #[test]
@@ -192,13 +195,13 @@ fn a_half_written_snapshot_is_discarded_and_the_state_rebuilt() {
     fs::write(&path, &whole[..whole.len() - 20]).unwrap();
     let (mut log, report) = reopen(dir.path(), LogConfig::default(), CLEAN);
     assert_eq!(report.notes.len(), 1);
-    assert!(report.notes[0].starts_with("00000000000000000040.snapshot was discarded"), "{:?}", report.notes);
+    assert!(report.notes[0].starts_with("discarded 00000000000000000040.snapshot"), "{:?}", report.notes);
     assert!(append(&mut log, &of_producer(1, 0, 38, 2, false)).duplicate);
     log.close_clean(NOW).unwrap();
 }
 
 #[test]
-fn a_half_written_snapshot_is_named_even_where_a_full_scan_makes_do_without_it() {
+fn a_half_written_snapshot_is_reported_even_if_a_full_scan_does_not_need_it() {
     let dir = tempfile::tempdir().unwrap();
     let mut log = open(dir.path(), LogConfig { segment_bytes: 500, ..LogConfig::default() });
     (0..20).for_each(|i| assert!(append(&mut log, &of_producer(1, 0, i * 2, 2, false)).bytes > 0));
@@ -210,10 +213,10 @@ fn a_half_written_snapshot_is_named_even_where_a_full_scan_makes_do_without_it()
     fs::write(&path, &whole[..whole.len() / 2]).unwrap();
     let (mut log, report) = reopen(dir.path(), LogConfig::default(), RecoverySpec::default());
     assert_eq!(report.notes.len(), 1, "{:?}", report.notes);
-    assert!(report.notes[0].starts_with(&format!("{name} was discarded")), "{:?}", report.notes);
+    assert!(report.notes[0].starts_with(&format!("discarded {name}")), "{:?}", report.notes);
     assert!(!path.exists());
     assert!(append(&mut log, &of_producer(1, 0, 38, 2, false)).duplicate);
-    // The newest one that is left is good, so that a clean stop is followed by a start without a word.
+    // The latest remaining snapshot is valid, so recovery after a clean shutdown reports nothing.
     log.close_clean(NOW).unwrap();
     assert_eq!(reopen(dir.path(), LogConfig::default(), CLEAN).1, RecoveryReport::default());
 }
@@ -268,13 +271,13 @@ fn leader_epochs_are_rebuilt_if_their_file_is_damaged() {
 }
 
 #[test]
-fn a_log_below_its_start_offset_begins_anew_there() {
+fn a_log_that_ends_below_its_start_offset_restarts_there() {
     let dir = tempfile::tempdir().unwrap();
     written(dir.path(), 5);
     let spec = RecoverySpec { log_start_offset: Offset(500), ..RecoverySpec::default() };
     let (mut log, report) = reopen(dir.path(), LogConfig::default(), spec);
     assert_eq!((log.start_offset(), log.end_offset()), (Offset(500), Offset(500)));
-    assert!(report.notes.iter().any(|note| note.contains("begun anew")), "{:?}", report.notes);
+    assert!(report.notes.iter().any(|note| note.contains("restarted the log there")), "{:?}", report.notes);
     assert_eq!(append(&mut log, &batch(1, 1)).first_offset, Offset(500));
 }
 
@@ -301,15 +304,15 @@ fn leftovers_of_deletion_compaction_and_replacement_are_cleared() {
     let kept = ["00000000000000000000.index", LOG, "00000000000000000000.timeindex", "leader-epoch-checkpoint"];
     assert_eq!(names, kept);
 
-    // A finished compaction replaces what it covers.
+    // A completed `.swap` file replaces the segments that it covers.
     fs::write(dir.path().join("00000000000000000000.log.swap"), &log_bytes[..batch(1, 50).len()]).unwrap();
     let (log, report) = reopen(dir.path(), LogConfig::default(), RecoverySpec::default());
     assert_eq!(contents(&log), before[..1]);
-    assert!(report.notes[0].contains("finished a compaction"), "{:?}", report.notes);
+    assert!(report.notes[0].contains("completed an interrupted compaction"), "{:?}", report.notes);
 }
 
 #[test]
-fn a_lying_index_is_found_out_when_it_is_used() {
+fn a_corrupt_index_is_detected_on_use() {
     let dir = tempfile::tempdir().unwrap();
     let mut log = open(dir.path(), LogConfig { index_interval_bytes: 300, ..LogConfig::default() });
     (0..50).for_each(|_| assert!(append(&mut log, &batch(2, 50)).bytes > 0));
@@ -333,7 +336,7 @@ fn a_lying_index_is_found_out_when_it_is_used() {
 proptest::proptest! {
     #![proptest_config(proptest::prelude::ProptestConfig::with_cases(100))]
     #[test]
-    fn a_mangled_segment_opens_to_a_prefix_of_itself_and_goes_on(
+    fn a_corrupt_segment_recovers_to_a_prefix_and_accepts_appends(
         at in proptest::prelude::any::<proptest::sample::Index>(),
         with in proptest::collection::vec(proptest::prelude::any::<u8>(), 1..40),
     ) {
@@ -345,7 +348,7 @@ proptest::proptest! {
         let n = with.len().min(bytes.len() - at);
         bytes[at..at + n].copy_from_slice(&with[..n]);
         fs::write(&path, &bytes).unwrap();
-        // Offline readers tell where it ends, and never more than that.
+        // The offline reader must reach the end of the file without failing.
         let mut reader = inspect::SegmentReader::open(&path).unwrap();
         loop {
             match reader.next_batch().unwrap() {
@@ -356,7 +359,8 @@ proptest::proptest! {
         }
         let (mut log, _) = reopen(dir.path(), LogConfig::default(), RecoverySpec::default());
         let after = contents(&log);
-        // Base offset and leader epoch stand outside the checksum: a lie there may pass, but not out of order.
+        // The CRC does not cover the base offset and leader epoch, so corruption there may go undetected. Offsets must
+        // still be in order.
         proptest::prop_assert!(after.len() <= before.len());
         proptest::prop_assert!(after.windows(2).all(|w| w[0].0 < w[1].0));
         let end = log.end_offset();
@@ -386,7 +390,7 @@ fn a_log_without_a_directory_touches_no_disk_before_its_first_append() {
 }
 
 #[test]
-fn a_term_is_written_down_with_its_first_record() {
+fn a_leader_epoch_is_written_with_its_first_record() {
     let dir = tempfile::tempdir().unwrap();
     let file = dir.path().join("leader-epoch-checkpoint");
     let mut log = open(dir.path(), LogConfig::default());
@@ -402,23 +406,23 @@ fn a_term_is_written_down_with_its_first_record() {
 }
 
 #[test]
-fn the_file_of_terms_is_durable_before_the_records_count_as_durable() {
+fn the_epoch_file_is_synced_before_records_count_as_durable() {
     let dir = tempfile::tempdir().unwrap();
     let mut log = open(dir.path(), LogConfig::default());
     append_in(&mut log, 1);
     log.flush(log.end_offset(), NOW).unwrap();
     append_in(&mut log, 1);
-    assert!(!log.flush_ticket().unwrap().unwrap().syncs_directory(), "nothing new but records");
+    assert!(!log.flush_ticket().unwrap().unwrap().syncs_directory(), "only records were added");
     append_in(&mut log, 4);
     let under_way = log.flush_ticket().unwrap().unwrap();
     assert!(under_way.syncs_directory());
     append_in(&mut log, 5);
     log.flushed(&under_way, under_way.sync(), NOW).unwrap();
-    assert!(log.flush_ticket().unwrap().unwrap().syncs_directory(), "a later term is not covered");
+    assert!(log.flush_ticket().unwrap().unwrap().syncs_directory(), "the earlier sync does not cover a later epoch");
 }
 
 #[test]
-fn terms_that_a_crash_of_the_system_took_from_their_file_are_found_in_the_batches() {
+fn epochs_lost_in_a_system_crash_are_rebuilt_from_the_batches() {
     let dir = tempfile::tempdir().unwrap();
     let file = dir.path().join("leader-epoch-checkpoint");
     let mut log = open(dir.path(), LogConfig::default());
@@ -437,7 +441,7 @@ fn terms_that_a_crash_of_the_system_took_from_their_file_are_found_in_the_batche
 }
 
 #[test]
-fn an_index_that_is_made_anew_leaves_the_terms_of_later_segments_alone() {
+fn rebuilding_an_index_keeps_the_epochs_of_later_segments() {
     let dir = tempfile::tempdir().unwrap();
     let config = LogConfig { segment_bytes: 200, ..LogConfig::default() };
     let mut log = open(dir.path(), config.clone());
@@ -457,7 +461,7 @@ fn append_in(log: &mut Log, epoch: i32) {
 }
 
 #[test]
-fn a_producer_is_remembered_by_batches_that_delete_records_has_hidden() {
+fn producer_state_survives_delete_records() {
     let dir = tempfile::tempdir().unwrap();
     let config = LogConfig { segment_bytes: 1500, ..LogConfig::default() };
     let mut log = open(dir.path(), config.clone());
@@ -465,7 +469,7 @@ fn a_producer_is_remembered_by_batches_that_delete_records_has_hidden() {
     let (end, next) = (log.end_offset(), log.producer_states().get(ProducerId(1)).unwrap().next_sequence());
     assert!(log.delete_records(end).unwrap());
     drop(log);
-    // Killed: the last segment is scanned in whole, so that the snapshot before it is what replay begins with.
+    // After a kill the whole last segment is scanned, so replay starts from the snapshot before it.
     let spec = RecoverySpec { log_start_offset: end, ..RecoverySpec::default() };
     let (mut log, _) = reopen(dir.path(), config, spec);
     assert_eq!((log.start_offset(), log.end_offset()), (end, end));

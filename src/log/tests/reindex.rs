@@ -1,4 +1,4 @@
-//! Indexes made anew from the batches are those that were written with them.
+//! Indexes rebuilt from the batches are identical to the original ones.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -17,7 +17,7 @@ fn files(dir: &Path) -> BTreeMap<String, Vec<u8>> {
     fs::read_dir(dir).unwrap().map(read).collect()
 }
 
-/// Three segments and more, with transactions across their edges.
+/// Writes more than three segments, with transactions that span them.
 fn written(dir: &Path) {
     let config = LogConfig { segment_bytes: 3000, index_interval_bytes: INTERVAL, ..LogConfig::default() };
     let mut log = open(dir, config);
@@ -50,7 +50,7 @@ fn of(dir: &Path, extension: &str) -> Vec<PathBuf> {
 }
 
 #[test]
-fn what_was_lost_is_made_again_byte_for_byte() {
+fn lost_indexes_are_rebuilt_byte_for_byte() {
     let dir = tempfile::tempdir().unwrap();
     written(dir.path());
     let before = files(dir.path());
@@ -65,7 +65,7 @@ fn what_was_lost_is_made_again_byte_for_byte() {
 }
 
 #[test]
-fn entries_that_name_no_batch_are_found_and_others_left_alone() {
+fn detects_invalid_entries_and_rebuilds_only_those_indexes() {
     let dir = tempfile::tempdir().unwrap();
     written(dir.path());
     let before = files(dir.path());
@@ -78,13 +78,16 @@ fn entries_that_name_no_batch_are_found_and_others_left_alone() {
     fs::write(&times, bytes).unwrap();
     let wrong: Vec<_> = states(dir.path()).into_iter().filter(|(_, state)| *state != IndexState::Good).collect();
     assert_eq!(wrong.len(), 2, "{wrong:?}");
-    assert!(wrong.contains(&(FileKind::OffsetIndex, IndexState::Wrong("entry 0 names no batch".into()))), "{wrong:?}");
+    assert!(
+        wrong.contains(&(FileKind::OffsetIndex, IndexState::Wrong("entry 0 does not match any batch".into()))),
+        "{wrong:?}"
+    );
     assert_eq!(mend(dir.path()), 2);
     assert_eq!(files(dir.path()), before);
 }
 
 #[test]
-fn the_zeros_of_a_preallocated_index_are_no_fault_and_a_torn_log_is_left_as_it_is() {
+fn accepts_preallocated_zeros_and_leaves_a_torn_log_unchanged() {
     let dir = tempfile::tempdir().unwrap();
     written(dir.path());
     let index = of(dir.path(), ".index").pop().unwrap();
@@ -101,9 +104,9 @@ fn the_zeros_of_a_preallocated_index_are_no_fault_and_a_torn_log_is_left_as_it_i
     assert_eq!(fs::read(&log).unwrap(), bytes);
 }
 
-/// Kafka's own segments, and the indexes that Kafka wrote with them.
+/// Uses segments and indexes written by Kafka.
 #[test]
-fn kafkas_indexes_are_made_again_byte_for_byte() {
+fn kafkas_indexes_are_rebuilt_byte_for_byte() {
     let kafkas = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../tests/fixtures/segments/kafka-log/t-0");
     let dir = tempfile::tempdir().unwrap();
     let mut before = BTreeMap::new();

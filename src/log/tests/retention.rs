@@ -9,7 +9,7 @@ fn why(deleted: &[DeletedSegment]) -> Vec<(i64, DeleteReason)> {
     deleted.iter().map(|d| (d.segment.base.0, d.reason)).collect()
 }
 
-/// Ten segments of one batch each, a second apart.
+/// Creates ten segments of one batch each, one second apart.
 fn ten(dir: &Path, config: LogConfig) -> Log {
     let mut log = open(dir, LogConfig { segment_bytes: batch(1, 100).len() as u64, ..config });
     (0..10).for_each(|i| assert!(append(&mut log, &batch_at(1, 100, NOW.0 + i * 1000)).bytes > 0));
@@ -17,7 +17,7 @@ fn ten(dir: &Path, config: LogConfig) -> Log {
 }
 
 #[test]
-fn size_takes_whole_segments_from_the_oldest_and_keeps_at_least_the_bound() {
+fn size_retention_deletes_the_oldest_segments_and_keeps_at_least_the_limit() {
     let dir = tempfile::tempdir().unwrap();
     let size = batch(1, 100).len() as u64;
     let config = LogConfig { retention_bytes: Some(3 * size + 1), retention_ms: None, ..LogConfig::default() };
@@ -30,7 +30,7 @@ fn size_takes_whole_segments_from_the_oldest_and_keeps_at_least_the_bound() {
 }
 
 #[test]
-fn time_counts_from_the_largest_timestamp_and_stops_at_the_high_watermark() {
+fn time_retention_uses_the_largest_timestamp_and_stops_at_the_high_watermark() {
     let dir = tempfile::tempdir().unwrap();
     let mut log = ten(dir.path(), LogConfig { retention_ms: Some(5_000), ..LogConfig::default() });
     let later = NOW + 10_000;
@@ -43,7 +43,7 @@ fn time_counts_from_the_largest_timestamp_and_stops_at_the_high_watermark() {
 }
 
 #[test]
-fn when_all_is_old_the_written_segment_goes_too_and_the_log_goes_on() {
+fn the_active_segment_is_deleted_when_all_records_have_expired() {
     let dir = tempfile::tempdir().unwrap();
     let mut log = ten(dir.path(), LogConfig { retention_ms: Some(5_000), ..LogConfig::default() });
     let later = NOW + 1_000_000;
@@ -54,7 +54,7 @@ fn when_all_is_old_the_written_segment_goes_too_and_the_log_goes_on() {
 }
 
 #[test]
-fn records_below_the_log_start_go_even_where_nothing_else_is_deleted() {
+fn segments_below_the_log_start_are_deleted_under_any_policy() {
     let dir = tempfile::tempdir().unwrap();
     let config = LogConfig { retention_ms: None, delete_old_segments: false, ..LogConfig::default() };
     let mut log = ten(dir.path(), config);
@@ -78,11 +78,11 @@ fn files_are_renamed_at_once_and_removed_after_the_delay() {
     assert!(renamed.exists());
     assert_eq!(log.purge_retired(NOW + 70_000).unwrap(), None);
     assert!(!renamed.exists());
-    assert_eq!(batches_of(&slice), [0], "a reader keeps what it was given");
+    assert_eq!(batches_of(&slice), [0], "an existing slice stays readable");
 }
 
 #[test]
-fn disk_usage_takes_the_oldest_closed_segment_and_frees_it_now() {
+fn disk_usage_retention_deletes_the_oldest_closed_segment_immediately() {
     let dir = tempfile::tempdir().unwrap();
     let mut log = ten(dir.path(), LogConfig::default());
     assert_eq!(log.oldest_closed_segment(Offset(0)).unwrap(), None);
@@ -99,11 +99,11 @@ fn disk_usage_takes_the_oldest_closed_segment_and_frees_it_now() {
     );
     assert_eq!(log.start_offset(), Offset(1));
     while log.delete_oldest_closed(Offset(10)).unwrap().is_some() {}
-    assert_eq!(bases(&log), [9], "the written segment stays");
+    assert_eq!(bases(&log), [9], "the active segment is kept");
 }
 
 #[test]
-fn damage_is_forgotten_with_the_segment_that_had_it() {
+fn corruption_is_cleared_when_its_segment_is_deleted() {
     let dir = tempfile::tempdir().unwrap();
     let mut log = ten(dir.path(), LogConfig { retention_ms: Some(5_000), ..LogConfig::default() });
     let fault = |segment: i64| LogError::corrupt(dir.path(), format!("segment {segment}"));
@@ -113,7 +113,7 @@ fn damage_is_forgotten_with_the_segment_that_had_it() {
     assert_eq!(log.damaged(), Some(Offset(0)));
     assert_eq!(log.delete_old_segments(Offset(2), NOW + 10_000).unwrap().len(), 2);
     assert_eq!(log.damaged(), Some(Offset(7)));
-    assert!(!log.found_damaged(Offset(1), &fault(1)), "its reader was slower than its deletion");
+    assert!(!log.found_damaged(Offset(1), &fault(1)), "the segment was deleted during the read");
     assert_eq!(log.damaged(), Some(Offset(7)));
     log.truncate_to(Offset(7), NOW).unwrap();
     assert_eq!((log.damaged(), log.start_offset()), (None, Offset(2)));

@@ -6,7 +6,7 @@ fn find(log: &Log, timestamp: i64) -> Option<(i64, i64)> {
 }
 
 #[test]
-fn the_first_record_at_or_after_a_time_is_found_whatever_the_order_of_times() {
+fn finds_the_first_record_at_or_after_a_timestamp_in_unordered_data() {
     let dir = tempfile::tempdir().unwrap();
     let config = LogConfig { segment_bytes: 3_000, index_interval_bytes: 200, ..LogConfig::default() };
     let mut log = open(dir.path(), config);
@@ -43,14 +43,14 @@ fn records_below_the_log_start_are_not_found() {
 }
 
 #[test]
-fn an_empty_log_has_no_times() {
+fn an_empty_log_has_no_timestamps() {
     let dir = tempfile::tempdir().unwrap();
     let log = open(dir.path(), LogConfig::default());
     assert_eq!(find(&log, 0), None);
     assert_eq!(log.offset_of_max_timestamp().unwrap(), None);
 }
 
-/// A log as earlier versions took it from a client that leaves 0 where the largest timestamp belongs.
+/// Creates a log as earlier versions wrote it for a client that sets the max timestamp to 0.
 fn misdated(dir: &Path, config: LogConfig, codec: Codec) -> Log {
     let mut log = open(dir, config);
     for i in 0..20 {
@@ -66,7 +66,7 @@ fn misdated(dir: &Path, config: LogConfig, codec: Codec) -> Log {
 }
 
 #[test]
-fn records_of_misdated_batches_are_found_by_their_own_times() {
+fn lookup_uses_record_timestamps_if_the_max_timestamp_is_wrong() {
     for codec in [Codec::None, Codec::Lz4] {
         let dir = tempfile::tempdir().unwrap();
         let config = LogConfig { segment_bytes: 2_000, index_interval_bytes: 200, ..LogConfig::default() };
@@ -80,7 +80,7 @@ fn records_of_misdated_batches_are_found_by_their_own_times() {
 }
 
 #[test]
-fn misdated_segments_are_as_old_as_their_files() {
+fn retention_uses_the_file_time_if_the_max_timestamp_is_wrong() {
     let dir = tempfile::tempdir().unwrap();
     let config = LogConfig { segment_bytes: 2_000, retention_ms: Some(3_600_000), ..LogConfig::default() };
     let mut log = misdated(dir.path(), config, Codec::None);

@@ -1,7 +1,8 @@
-//! A tail that a crash tore, at every byte of it: cut off there or in zeros from there, beside indexes that are half
-//! written. What is left is the log up to its last whole batch, and nothing else.
+//! Recovery from a torn tail, which is either cut short or zeroed, combined with half-written indexes. The result must
+//! be exactly the log up to its last complete batch.
 //!
-//! A usual run looks around every batch's edges and at a stride between them; `LOGBUS_TORN_TAILS=all` at every byte.
+//! By default, the test tears the tail around every batch boundary and at a fixed stride in between. Set
+//! `LOGBUS_TORN_TAILS=all` to test every byte.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -9,9 +10,9 @@ use std::path::PathBuf;
 
 use super::*;
 
-/// Bytes that may be torn.
+/// Size of the tail that may be torn.
 const TAIL: usize = 64 << 10;
-/// Bytes between two looks of a usual run.
+/// Distance between tested positions in a default run.
 const STRIDE: usize = 97;
 const LOG: &str = "00000000000000000000.log";
 const INDEX: &str = "00000000000000000000.index";
@@ -23,7 +24,7 @@ fn config() -> LogConfig {
     LogConfig { index_interval_bytes: 1500, ..LogConfig::default() }
 }
 
-/// A batch that ends at a position, and what a log knows that ends with it.
+/// A batch boundary, and the expected state of a log that ends there.
 #[derive(Clone, Copy)]
 struct Edge {
     position: usize,
@@ -32,7 +33,7 @@ struct Edge {
     sequence: Option<Sequence>,
 }
 
-/// A log as it would be without the crash: one segment, with a mark and a checkpoint where the tail begins.
+/// The files of the log without a crash: one segment, with a checkpoint where the tail begins.
 struct Whole {
     log: Vec<u8>,
     index: Vec<u8>,
@@ -40,7 +41,7 @@ struct Whole {
     epochs: Vec<u8>,
     snapshot: (String, Vec<u8>),
     marked: Offset,
-    /// After each batch, the one before the first included.
+    /// The boundary after each batch, and the one before the first.
     edges: Vec<Edge>,
 }
 
@@ -60,7 +61,7 @@ impl Whole {
                 break;
             }
             let epoch = LeaderEpoch(n / 9 * 2);
-            // Of all sizes: some end within a page, some span several.
+            // Mixed sizes: some batches end within a page, and some span several.
             let (count, size) = (1 + n as usize % 4, [10, 90, 700, 40, 2500][n as usize % 5]);
             let own = n % 3 == 0;
             let options = BuilderOptions {
@@ -96,13 +97,13 @@ impl Whole {
         }
     }
 
-    /// Where tails are torn: in order, each once.
+    /// Returns the positions at which to tear the tail.
     fn positions(&self) -> BTreeSet<usize> {
         let (from, to) = (self.log.len() - TAIL, self.log.len());
         if std::env::var("LOGBUS_TORN_TAILS").is_ok_and(|which| which == "all") {
             return (from..=to).collect();
         }
-        // The first bytes of a batch are its header: what a torn one claims about itself is to be believed in nothing.
+        // Cover every byte of each batch header, because no field of a torn header can be trusted.
         let edges = self.edges.iter().flat_map(|edge| edge.position.saturating_sub(2)..=edge.position + 70);
         edges.chain((from..to).step_by(STRIDE)).filter(|at| (from..=to).contains(at)).collect()
     }
@@ -115,15 +116,15 @@ impl Whole {
 /// How a tail is torn.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Torn {
-    /// The file ends there.
+    /// The file ends at the position.
     Cut,
-    /// Zeros to the end of the page: the file's length was written, and not all of its bytes.
+    /// Zeros to the end of the page: the file size was persisted, but not all of the data.
     ZerosInPage,
-    /// Zeros as far as the file went.
+    /// Zeros to the original end of the file.
     ZerosToEnd,
 }
 
-/// What is left of an index: any number of its bytes, perhaps none, perhaps with zeros where the rest was.
+/// Returns a half-written index: complete, truncated, padded with zeros, or missing.
 fn half_written(whole: &[u8], dice: usize) -> Option<Vec<u8>> {
     let len = dice / 4 % (whole.len() + 1);
     match dice % 4 {
@@ -155,19 +156,22 @@ fn try_one(dir: &Path, whole: &Whole, at: usize, torn: Torn, recovery: RecoveryS
     put(dir.join(EPOCHS), Some(&whole.epochs));
     put(dir.join(&whole.snapshot.0), Some(&whole.snapshot.1));
 
-    // Zeros may be what stood there.
+    // The original bytes may have been zeros too.
     let intact = at + bytes[at..].iter().zip(&whole.log[at..]).take_while(|(left, was)| left == was).count();
     let last = whole.last_whole(intact);
     let (mut log, report) = reopen(dir, config(), recovery);
     assert_eq!(log.end_offset(), last.offset, "{what}: {:?}", report.notes);
-    assert!(fs::read(dir.join(LOG)).unwrap() == whole.log[..last.position], "{what}: other bytes than were written");
+    assert!(
+        fs::read(dir.join(LOG)).unwrap() == whole.log[..last.position],
+        "{what}: the remaining bytes differ from the original"
+    );
     assert_eq!(report.truncated_bytes, (bytes.len() - last.position) as u64, "{what}");
-    let told = report.notes.iter().any(|note| note.contains(&format!("cut at position {}", last.position)));
+    let told = report.notes.iter().any(|note| note.contains(&format!("at position {},", last.position)));
     assert_eq!(told, bytes.len() > last.position, "{what}: {:?}", report.notes);
     assert_eq!(log.latest_epoch(), Some(last.epoch), "{what}");
     let producer = log.producer_states().get(PRODUCER).map(|entry| entry.next_sequence());
     assert_eq!(producer, last.sequence, "{what}");
-    // Every offset is found, by whatever is left of the index.
+    // Every offset is found, whatever remains of the index.
     for edge in whole.edges.iter().filter(|edge| edge.offset < last.offset).step_by(7) {
         let slice = log.read(edge.offset, 1, last.offset, true).unwrap().unwrap();
         assert_eq!(slice.position, edge.position as u64, "{what}: offset {}", edge.offset);
@@ -177,7 +181,7 @@ fn try_one(dir: &Path, whole: &Whole, at: usize, torn: Torn, recovery: RecoveryS
     let info = log.append(&[one], last.epoch, NOW, &AppendOptions::default()).unwrap();
     assert_eq!(info.first_offset, last.offset, "{what}");
     drop(log);
-    // What was mended stays so.
+    // The repair is permanent.
     let (log, report) = reopen(dir, config(), RecoverySpec::default());
     assert_eq!((log.end_offset(), report.truncated_bytes), (last.offset.next(), 0), "{what}: {:?}", report.notes);
     drop(log);
@@ -186,14 +190,14 @@ fn try_one(dir: &Path, whole: &Whole, at: usize, torn: Torn, recovery: RecoveryS
     }
 }
 
-/// Memory is faster than a disk, and wears nothing out.
+/// Prefers a directory in memory, which is faster and causes no disk wear.
 fn scratch() -> tempfile::TempDir {
     let memory = Path::new("/dev/shm");
     if memory.is_dir() { tempfile::tempdir_in(memory) } else { tempfile::tempdir() }.unwrap()
 }
 
 #[test]
-fn a_tail_that_is_torn_at_any_byte_of_64_kib_is_cut_to_its_last_whole_batch() {
+fn a_tail_torn_at_any_byte_is_truncated_to_its_last_complete_batch() {
     let whole = Whole::write();
     let dir = scratch();
     let none = RecoverySpec::default();

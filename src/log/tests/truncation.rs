@@ -2,7 +2,7 @@ use super::*;
 use std::fs;
 
 #[test]
-fn truncation_leaves_what_a_log_written_so_far_would_be() {
+fn a_truncated_log_matches_a_log_written_up_to_that_offset() {
     let root = tempfile::tempdir().unwrap();
     let config = LogConfig { segment_bytes: 2_000, index_interval_bytes: 200, ..LogConfig::default() };
     let fill = |log: &mut Log, upto: i64| {
@@ -21,7 +21,7 @@ fn truncation_leaves_what_a_log_written_so_far_would_be() {
         assert_eq!(contents(&log), contents(&expected));
         assert_eq!(log.end_offset(), Offset(upto));
         assert_eq!(log.offset_of_max_timestamp().unwrap(), expected.offset_of_max_timestamp().unwrap());
-        // It goes on, and stands a restart.
+        // The log accepts appends and survives a restart.
         append(&mut log, &batch(3, 10));
         let after = contents(&log);
         log.close_clean(NOW).unwrap();
@@ -32,7 +32,7 @@ fn truncation_leaves_what_a_log_written_so_far_would_be() {
 }
 
 #[test]
-fn truncation_cuts_epochs_producers_and_aborted_transactions() {
+fn truncation_rolls_back_epochs_producers_and_aborted_transactions() {
     let dir = tempfile::tempdir().unwrap();
     let mut log = open(dir.path(), LogConfig { segment_bytes: 400, ..LogConfig::default() });
     append(&mut log, &of_producer(1, 0, 0, 2, true)); // 0-1
@@ -52,7 +52,7 @@ fn truncation_cuts_epochs_producers_and_aborted_transactions() {
 }
 
 #[test]
-fn a_log_can_begin_anew_elsewhere() {
+fn full_truncation_restarts_the_log_at_any_offset() {
     let dir = tempfile::tempdir().unwrap();
     let mut log = open(dir.path(), LogConfig { segment_bytes: 400, ..LogConfig::default() });
     (0..9).for_each(|i| assert!(append(&mut log, &of_producer(1, 0, i, 1, false)).bytes > 0));
@@ -65,7 +65,7 @@ fn a_log_can_begin_anew_elsewhere() {
 }
 
 #[test]
-fn a_log_that_begins_anew_knows_no_producer_of_before() {
+fn full_truncation_clears_the_producer_state() {
     for restarts in [false, true] {
         let dir = tempfile::tempdir().unwrap();
         let mut log = open(dir.path(), LogConfig::default());

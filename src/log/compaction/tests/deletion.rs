@@ -55,7 +55,7 @@ fn a_pass_that_starts_after_an_abort_marker_in_the_same_segment_removes_deleted_
 }
 
 #[test]
-fn a_tombstone_beyond_a_full_key_table_gets_its_whole_retention_later() {
+fn a_tombstone_beyond_a_full_offset_map_gets_its_whole_retention_later() {
     let dir = tempfile::tempdir().unwrap();
     let mut log = open(dir.path(), config());
     abort_write_and_delete(&mut log);

@@ -1,8 +1,8 @@
-//! Batches that go to the disk with one write.
+//! Tests of batches that are coalesced into one write.
 
 use super::*;
 
-/// The batches as [`Log::append_each`] takes them.
+/// Converts batches to the arguments of [`Log::append_each`].
 fn each<'a>(batches: &'a [Vec<u8>], options: &AppendOptions) -> Vec<(BatchToAppend<'a>, AppendOptions)> {
     let header = |bytes: &[u8]| BatchHeader::parse(bytes).unwrap();
     batches.iter().map(|bytes| (BatchToAppend { header: header(bytes), bytes }, *options)).collect()
@@ -13,7 +13,7 @@ fn append_each(log: &mut Log, batches: &[Vec<u8>]) -> Vec<Result<AppendInfo, App
 }
 
 #[test]
-fn of_batches_that_are_written_together_each_is_judged_by_itself() {
+fn coalesced_batches_are_validated_independently() {
     let dir = tempfile::tempdir().unwrap();
     let mut log = open(dir.path(), LogConfig { flush_messages: Some(8), ..LogConfig::default() });
     append(&mut log, &of_producer(1, 0, 0, 2, false));
@@ -22,10 +22,10 @@ fn of_batches_that_are_written_together_each_is_judged_by_itself() {
         &mut log,
         &[
             batch(3, 5),
-            of_producer(1, 0, 0, 2, false), // repeated
+            of_producer(1, 0, 0, 2, false), // duplicate
             of_producer(2, 0, 5, 1, false), // out of order
             of_producer(3, 0, 0, 2, false),
-            of_producer(1, 0, 2, 1, false), // what was repeated leaves its producer where it was
+            of_producer(1, 0, 2, 1, false), // the duplicate did not change the producer's state
             batch(1, 5),
         ],
     );
@@ -37,11 +37,11 @@ fn of_batches_that_are_written_together_each_is_judged_by_itself() {
     assert_eq!(told, [new(3, 5), Some((0, 1, true)), None, new(6, 7), new(8, 8), new(9, 9)]);
     assert!(matches!(outcomes[2], Err(AppendError::Producer(ProducerRefusal::OutOfOrderSequence { .. }))));
     let due: Vec<_> = outcomes.iter().flatten().map(|info| info.flush_due).collect();
-    assert_eq!(due, [false, false, true, true, true], "the eighth message is in the third that was written");
+    assert_eq!(due, [false, false, true, true, true], "the eighth record is in the third batch written");
     let slice = log.read(Offset(0), 1 << 20, Offset(10), true).unwrap().unwrap();
     assert_eq!(batches_of(&slice), [0, 2, 3, 6, 8, 9]);
     let repeated = append(&mut log, &of_producer(3, 0, 0, 2, false));
-    assert_eq!((repeated.first_offset.0, repeated.duplicate), (6, true), "it is in the books");
+    assert_eq!((repeated.first_offset.0, repeated.duplicate), (6, true), "the producer state was updated");
 }
 
 #[test]
@@ -53,12 +53,12 @@ fn a_producers_second_batch_waits_for_the_write_of_its_first() {
     assert_eq!(append_each(&mut log, &all).len(), 3);
     assert_eq!(append_each(&mut log, &all[3..]).len(), 2);
     assert_eq!(log.end_offset(), Offset(5));
-    assert_eq!(append_each(&mut log, &[first.clone(), first]).len(), 2, "what is not written holds nobody up");
+    assert_eq!(append_each(&mut log, &[first.clone(), first]).len(), 2, "a duplicate does not end the write");
     assert_eq!(log.end_offset(), Offset(5));
 }
 
 #[test]
-fn batches_that_are_written_together_fill_segments_as_single_ones_do() {
+fn coalescing_does_not_change_where_segments_roll() {
     let dir = tempfile::tempdir().unwrap();
     let config = LogConfig { segment_bytes: 1000, ..LogConfig::default() };
     let sizes = [100, 300, 500, 50, 700, 10, 900, 900, 20, 20, 20, 400, 450, 1];
@@ -98,7 +98,7 @@ fn a_batch_too_large_for_a_segment_is_refused_alone() {
 }
 
 #[test]
-fn each_of_the_batches_that_are_written_together_has_its_own_log_append_time() {
+fn each_coalesced_batch_has_its_own_log_append_time() {
     let dir = tempfile::tempdir().unwrap();
     let mut log = open(dir.path(), LogConfig::default());
     let batches = [batch(1, 5), batch(1, 5), batch(1, 5)];

@@ -1,8 +1,8 @@
-//! After a kill, what lies before the mark is not scanned.
+//! After a kill, recovery does not scan the data below the last unsynced checkpoint.
 
 use super::*;
 
-/// How the system would find a log that was killed: everything written is there.
+/// Simulates a kill, which keeps everything that was written. Returns the log end offset.
 fn killed(log: Log) -> Offset {
     let end = log.end_offset();
     drop(log);
@@ -10,7 +10,7 @@ fn killed(log: Log) -> Offset {
 }
 
 #[test]
-fn after_a_kill_only_what_came_behind_the_mark_is_scanned() {
+fn after_a_kill_only_data_after_the_unsynced_checkpoint_is_scanned() {
     let dir = tempfile::tempdir().unwrap();
     let config = LogConfig { segment_bytes: 20_000, index_interval_bytes: 200, ..LogConfig::default() };
     let mut log = open(dir.path(), config.clone());
@@ -34,20 +34,20 @@ fn after_a_kill_only_what_came_behind_the_mark_is_scanned() {
     let (mut log, report) = reopen(dir.path(), config.clone(), RecoverySpec { written, ..RecoverySpec::default() });
     assert!(report.notes.is_empty(), "{:?}", report.notes);
     assert!((behind..behind + 1000).contains(&report.scanned_bytes), "{} for {behind}", report.scanned_bytes);
-    assert_eq!((log.end_offset(), log.recovery_point()), (end, Offset(0)), "nothing is said of the disk");
-    assert_eq!(log.unmarked_bytes(), report.scanned_bytes, "what was scanned is to be marked some time");
+    assert_eq!((log.end_offset(), log.recovery_point()), (end, Offset(0)), "the recovery point does not advance");
+    assert_eq!(log.unmarked_bytes(), report.scanned_bytes, "the scanned bytes still need a checkpoint");
     assert_eq!(contents(&log), before);
     let again = of_producer(1, 0, sequence - 2, 2, false);
-    assert!(append(&mut log, &again).duplicate, "producers are remembered");
+    assert!(append(&mut log, &again).duplicate, "the producer state is preserved");
 
     let whole = killed(log);
     let (log, report) = reopen(dir.path(), config, RecoverySpec::default());
     assert_eq!(log.end_offset(), whole);
-    assert!(report.scanned_bytes > 20 * behind, "without the word of a mark all is scanned");
+    assert!(report.scanned_bytes > 20 * behind, "without a written offset the whole log is scanned");
 }
 
 #[test]
-fn a_torn_append_behind_the_mark_is_cut_and_nothing_before_it() {
+fn a_torn_append_after_the_checkpoint_is_truncated() {
     let dir = tempfile::tempdir().unwrap();
     let mut log = open(dir.path(), LogConfig::default());
     (0..50).for_each(|_| assert!(append(&mut log, &batch(1, 50)).bytes > 0));
@@ -66,7 +66,7 @@ fn a_torn_append_behind_the_mark_is_cut_and_nothing_before_it() {
 }
 
 #[test]
-fn a_mark_that_the_files_contradict_counts_for_nothing() {
+fn a_written_offset_that_the_files_contradict_is_ignored() {
     let dir = tempfile::tempdir().unwrap();
     let config = LogConfig { segment_bytes: 1000, ..LogConfig::default() };
     let mut log = open(dir.path(), config.clone());
@@ -76,7 +76,7 @@ fn a_mark_that_the_files_contradict_counts_for_nothing() {
     let last = log.active_base_offset();
     let second = log.segments().nth(1).unwrap().0;
     drop(log);
-    // The last segment is gone, and a byte of an earlier one is not what was written: no kill does that.
+    // Delete the last segment and corrupt an earlier one, which a kill cannot cause.
     for kind in ["log", "index", "timeindex"] {
         fs::remove_file(dir.path().join(format!("{:020}.{kind}", last.0))).unwrap();
     }
@@ -86,5 +86,5 @@ fn a_mark_that_the_files_contradict_counts_for_nothing() {
     fs::write(&path, &bytes).unwrap();
     let (log, report) = reopen(dir.path(), config, RecoverySpec { written, ..RecoverySpec::default() });
     assert_eq!(log.end_offset(), second + 1, "{:?}", report.notes);
-    assert!(report.notes[0].contains("said to be written"), "{:?}", report.notes);
+    assert!(report.notes[0].contains("checkpointed written offset"), "{:?}", report.notes);
 }
