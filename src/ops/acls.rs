@@ -1,4 +1,4 @@
-//! Access control lists: what stands in them, adding to them, taking out of them.
+//! Lists, creates and deletes ACLs.
 
 mod roles;
 
@@ -17,21 +17,21 @@ use logbus_wire::messages::create_acls::{AclCreation, CreateAclsRequest};
 use logbus_wire::messages::delete_acls::{DeleteAclsFilter, DeleteAclsRequest};
 use logbus_wire::messages::describe_acls::DescribeAclsRequest;
 
-/// A protected thing, or several whose names begin alike.
+/// A resource pattern: one resource, or all resources with a name prefix.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 pub struct Pattern {
-    /// What it is.
+    /// The resource type.
     #[serde(rename = "resource_type")]
     pub kind: ResourceType,
-    /// Its name; `*` for all of the kind.
+    /// The resource name, or `*` for all resources of the type.
     #[serde(rename = "resource_name")]
     pub name: String,
-    /// How the name is to be read.
+    /// The pattern type, such as literal or prefixed.
     #[serde(rename = "pattern_type")]
     pub pattern: PatternType,
 }
 
-/// `topic clicks`; a star behind the name stands for all that begin so.
+/// Formats as `topic clicks`. A prefixed pattern ends in `*`.
 impl fmt::Display for Pattern {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(&self.kind.spoken())?;
@@ -43,51 +43,51 @@ impl fmt::Display for Pattern {
     }
 }
 
-/// Who may do what from where, or may not.
+/// An access control entry, which allows or denies an operation to a principal from a host.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 pub struct Entry {
-    /// `User:alice`.
+    /// The principal, such as `User:alice`.
     pub principal: String,
-    /// An address; `*` for all.
+    /// The client address, or `*` for all hosts.
     pub host: String,
-    /// What.
+    /// The operation.
     pub operation: Operation,
-    /// Whether.
+    /// Whether the operation is allowed or denied.
     pub permission: Permission,
 }
 
-/// One line of the lists.
+/// An ACL binding: a resource pattern and an access control entry.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 pub struct Acl {
-    /// What it is about.
+    /// The resources that the ACL applies to.
     #[serde(flatten)]
     pub pattern: Pattern,
-    /// What it says.
+    /// The access that the ACL allows or denies.
     #[serde(flatten)]
     pub entry: Entry,
 }
 
-/// Which lines are meant; `None` takes all.
+/// An ACL filter. `None` and `Any` match every value.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Filter {
-    /// What they are about; `Any` for all.
+    /// The resource type.
     pub kind: ResourceType,
-    /// The name of it.
+    /// The resource name.
     pub name: Option<String>,
-    /// How the name is to be read.
+    /// The pattern type.
     pub pattern: PatternType,
-    /// Who.
+    /// The principal.
     pub principal: Option<String>,
-    /// From where.
+    /// The host.
     pub host: Option<String>,
-    /// What; `Any` for all.
+    /// The operation.
     pub operation: Operation,
-    /// Whether; `Any` for both.
+    /// The permission type.
     pub permission: Permission,
 }
 
 impl Default for Filter {
-    /// Every line.
+    /// Returns a filter that matches every ACL.
     fn default() -> Filter {
         Filter {
             kind: ResourceType::Any,
@@ -102,12 +102,12 @@ impl Default for Filter {
 }
 
 impl Filter {
-    /// All lines about what `pattern` describes.
+    /// Returns a filter that matches all ACLs for `pattern`.
     pub fn about(pattern: &Pattern) -> Filter {
         Filter { kind: pattern.kind, name: Some(pattern.name.clone()), pattern: pattern.pattern, ..Filter::default() }
     }
 
-    /// This line about what `pattern` describes.
+    /// Returns a filter that matches only `entry` for `pattern`.
     pub fn exactly(pattern: &Pattern, entry: &Entry) -> Filter {
         Filter {
             principal: Some(entry.principal.clone()),
@@ -120,7 +120,7 @@ impl Filter {
 }
 
 impl Entry {
-    /// Permission, or its refusal, for everyone of `principals` from each of `hosts`.
+    /// Returns one entry for each combination of principal, operation and host.
     pub fn of(principals: &[String], hosts: &[String], operations: &[Operation], permission: Permission) -> Vec<Entry> {
         let mut entries = Vec::new();
         for principal in principals {
@@ -137,10 +137,10 @@ impl Entry {
     }
 }
 
-/// The lines that a filter takes, sorted.
+/// Returns the ACLs that match `filter`, sorted.
 ///
 /// # Errors
-/// [`crate::OpsError`] when the cluster cannot be asked, or has no authorizer.
+/// [`crate::OpsError`] if the request fails or the cluster has no authorizer.
 pub async fn list(cluster: &Cluster, side: Side, filter: &Filter) -> Result<Vec<Acl>> {
     let cluster = cluster::administrator(cluster, side).await?;
     let request = DescribeAclsRequest {
@@ -176,7 +176,7 @@ pub async fn list(cluster: &Cluster, side: Side, filter: &Filter) -> Result<Vec<
     Ok(found)
 }
 
-/// Adds lines, each with its own answer, in their order.
+/// Creates ACLs. Returns a result for each, in the same order.
 pub async fn add(cluster: &Cluster, side: Side, acls: &[Acl]) -> Result<Vec<(Acl, Result<(), Refusal>)>> {
     let cluster = cluster::administrator(cluster, side).await?;
     let creation = |acl: &Acl| AclCreation {
@@ -195,7 +195,7 @@ pub async fn add(cluster: &Cluster, side: Side, acls: &[Acl]) -> Result<Vec<(Acl
     Ok(acls.iter().cloned().zip(answer.results.into_iter().map(outcome)).collect())
 }
 
-/// Removes the lines that each filter takes; gives for each filter what it took, or why it took nothing.
+/// Deletes the ACLs that match each filter. Returns the deleted ACLs or an error for each filter.
 pub async fn remove(cluster: &Cluster, side: Side, filters: &[Filter]) -> Result<Vec<Result<Vec<Acl>, Refusal>>> {
     let cluster = cluster::administrator(cluster, side).await?;
     let filter = |f: &Filter| DeleteAclsFilter {
@@ -232,7 +232,8 @@ pub async fn remove(cluster: &Cluster, side: Side, filters: &[Filter]) -> Result
     Ok(answer.filter_results.into_iter().map(outcome).collect())
 }
 
-/// Where changes go: among brokers to the one that passes them on, among controllers the handle has only the active one.
+/// Returns the target for ACL changes. Brokers forward them, and a controller handle is connected only to the active
+/// controller.
 const fn target(side: Side) -> Target<'static> {
     match side {
         Side::Brokers => Target::Controller,

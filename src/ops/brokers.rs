@@ -1,4 +1,4 @@
-//! Brokers and what they speak.
+//! Lists brokers and their API versions.
 
 use std::collections::BTreeMap;
 
@@ -18,9 +18,9 @@ use logbus_wire::messages::describe_log_dirs::DescribeLogDirsRequest;
 pub struct ClusterSummary {
     /// The cluster's id.
     pub cluster_id: Option<String>,
-    /// The broker that takes administrative requests; -1 if unknown.
+    /// The broker that receives admin requests, or -1 if unknown.
     pub controller: i32,
-    /// By id.
+    /// The brokers, sorted by ID.
     pub brokers: Vec<BrokerSummary>,
 }
 
@@ -35,20 +35,20 @@ pub struct BrokerSummary {
     pub port: i32,
     /// `broker.rack`.
     pub rack: Option<String>,
-    /// Whether it is registered but does not serve (KIP-1073).
+    /// Whether the broker is fenced (KIP-1073).
     pub fenced: bool,
-    /// Why it does not answer, though the cluster takes it for one that serves.
+    /// The connection error, if the broker is unfenced but unreachable.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub silent: Option<String>,
-    /// Partitions it leads.
+    /// Number of partitions that it leads.
     pub leaders: usize,
-    /// Replicas it holds.
+    /// Number of replicas that it hosts.
     pub replicas: usize,
-    /// Replicas it holds that are not in sync.
+    /// Number of its replicas that are out of sync.
     pub out_of_sync: usize,
-    /// Bytes in its log directories; `None` when it does not say.
+    /// Total size of its log directories in bytes, if reported.
     pub bytes: Option<i64>,
-    /// Log directories with their disks.
+    /// Its log directories and their disk space.
     pub log_dirs: Vec<LogDirSpace>,
 }
 
@@ -57,13 +57,13 @@ pub struct BrokerSummary {
 pub struct LogDirSpace {
     /// Its path on the broker.
     pub path: String,
-    /// Size of the disk; `None` when the broker does not say.
+    /// Size of the disk in bytes, if reported.
     pub total_bytes: Option<i64>,
-    /// Free bytes of the disk.
+    /// Free space on the disk in bytes, if reported.
     pub usable_bytes: Option<i64>,
 }
 
-/// Lists brokers with what they lead and hold, those fenced included where the cluster tells.
+/// Lists brokers with their leader and replica counts. Includes fenced brokers if the cluster reports them.
 pub async fn list(cluster: &Cluster) -> Result<ClusterSummary> {
     let metadata = cluster.metadata(Topics::All).await?;
     let mut brokers: BTreeMap<i32, BrokerSummary> = BTreeMap::new();
@@ -137,7 +137,7 @@ pub async fn list(cluster: &Cluster) -> Result<ClusterSummary> {
     })
 }
 
-/// What one broker speaks.
+/// The API versions of one broker.
 #[derive(Clone, Debug)]
 pub struct BrokerApis {
     /// `node.id`.
@@ -146,19 +146,19 @@ pub struct BrokerApis {
     pub address: String,
     /// `broker.rack`.
     pub rack: Option<String>,
-    /// Its versions, or why they cannot be had.
+    /// The supported versions, or the error from requesting them.
     pub versions: Result<BrokerVersions, ClientError>,
 }
 
 impl BrokerApis {
-    /// Every API of the broker with its name, `None` for those newer than this build.
+    /// Returns the key, name and version range of each API. The name is `None` for APIs newer than this build.
     pub fn ranges(&self) -> impl Iterator<Item = (i16, Option<&'static str>, i16, i16)> {
         let ranges = self.versions.iter().flat_map(|v| &v.ranges);
         ranges.map(|(key, r)| (*key, ApiKey::from_code(*key).map(ApiKey::name), *r.start(), *r.end()))
     }
 }
 
-/// Asks every node of one side what it speaks, or one of them.
+/// Requests the API versions of all brokers or all controllers, or `only` of one node.
 pub async fn api_versions(cluster: &Cluster, side: Side, only: Option<i32>) -> Result<Vec<BrokerApis>> {
     let is_wanted = |id: i32| only.is_none_or(|only| only == id);
     let mut all = Vec::new();
@@ -173,7 +173,7 @@ pub async fn api_versions(cluster: &Cluster, side: Side, only: Option<i32>) -> R
     let mut nodes = nodes(cluster, side, false).await?.nodes;
     nodes.sort_rows_by_key(|node| node.id);
     for node in nodes.into_iter().filter(|node| is_wanted(node.id)) {
-        // Controllers are in no metadata: each is asked as a cluster of its own.
+        // Metadata does not list controllers, so each one gets its own client.
         let mut config = cluster.config().clone();
         config.bootstrap = vec![node.address()];
         let versions = Cluster::new(config).connection(Target::Any).await.map(|c| c.versions().clone());

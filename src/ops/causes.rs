@@ -1,4 +1,4 @@
-//! One broker that is gone shows as hundreds of partitions: findings by their cause, with what it takes with it.
+//! Groups findings by root cause, because one failed broker otherwise shows up as hundreds of partition problems.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -8,25 +8,26 @@ use serde::Serialize;
 use super::evidence::{Evidence, Missing};
 use super::quorum::Quorum;
 use logbus_model::SortRows as _;
+use logbus_model::plural;
 
-/// A broker that does not serve, and what follows from it.
+/// An unavailable broker and its impact.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
 pub struct Cause {
     /// `node.id`.
     pub broker: i32,
-    /// What is wrong with it: `is fenced`, `does not answer (connection refused)`.
+    /// The problem: `is fenced` or `is unreachable (connection refused)`.
     pub what: String,
-    /// When the quorum heard of it last, in milliseconds, where it is known.
+    /// Time of its last fetch from the quorum in milliseconds, if known.
     pub since_ms: Option<i64>,
-    /// Replicas that are on it.
+    /// Number of replicas that it hosts.
     pub replicas: usize,
-    /// Partitions that have no leader, or none that answers, because of it.
+    /// Number of partitions that have no reachable leader as a result.
     pub offline: usize,
-    /// Groups that read topics with such partitions.
+    /// Number of groups that consume topics with such partitions.
     pub groups: usize,
 }
 
-/// A partition as far as it matters here.
+/// The placement of a partition.
 #[derive(Clone, Copy, Debug)]
 pub struct Placed<'a> {
     /// The topic.
@@ -38,7 +39,7 @@ pub struct Placed<'a> {
 }
 
 impl Cause {
-    /// The command that shows more.
+    /// Returns the command that shows more detail.
     pub fn next(&self) -> String {
         format!("logbus brokers describe {}", self.broker)
     }
@@ -50,23 +51,19 @@ impl fmt::Display for Cause {
         if let Some(since) = self.since_ms {
             write!(f, " since {}", at(since))?;
         }
-        let many = |n: usize, one: &str| format!("{n} {one}{}", if n == 1 { "" } else { "s" });
-        let mut effects = vec![format!("{} out", many(self.replicas, "replica"))];
+        let mut effects = vec![format!("{} unavailable", plural(self.replicas, "replica"))];
         if self.offline > 0 {
-            effects.push(format!("{} offline", many(self.offline, "partition")));
+            effects.push(format!("{} offline", plural(self.offline, "partition")));
         }
         if self.groups > 0 {
-            effects.push(format!(
-                "{} {}",
-                many(self.groups, "group"),
-                if self.groups == 1 { "stands" } else { "stand" }
-            ));
+            effects.push(format!("{} stalled", plural(self.groups, "group")));
         }
         write!(f, ": {}", effects.join(", "))
     }
 }
 
-/// The brokers that do not serve, those with the most behind them first. `readers` are groups and the topics they read.
+/// Returns the unavailable brokers, largest impact first. `readers` holds pairs of a group and a topic that it
+/// consumes.
 pub fn find<'a>(
     evidence: &Evidence,
     fenced: &BTreeSet<i32>,
@@ -81,7 +78,7 @@ pub fn find<'a>(
     };
     for missing in &evidence.missing {
         if let Missing::Broker { id, why, .. } = missing {
-            add(*id, format!("does not answer ({why})"));
+            add(*id, format!("is unreachable ({why})"));
         }
     }
     fenced.iter().for_each(|id| add(*id, "is fenced".to_owned()));
@@ -124,7 +121,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn one_broker_that_is_gone_is_one_finding() {
+    fn reports_one_finding_per_unavailable_broker() {
         let evidence = Evidence {
             controller: Some(1),
             missing: vec![Missing::Broker { id: 3, address: "c:1".into(), why: "connection refused".into() }],
@@ -141,8 +138,9 @@ mod tests {
         assert_eq!(
             told,
             [
-                "broker 3 does not answer (connection refused): 3 replicas out, 2 partitions offline, 2 groups stand",
-                "broker 2 is fenced: 2 replicas out"
+                "broker 3 is unreachable (connection refused): 3 replicas unavailable, 2 partitions offline, 2 \
+                 groups stalled",
+                "broker 2 is fenced: 2 replicas unavailable"
             ]
         );
     }

@@ -1,4 +1,4 @@
-//! The nodes of a cluster as it lists them, from the brokers' side or the controllers', and taking one off the list.
+//! Lists and unregisters brokers and controllers.
 
 use serde::Serialize;
 
@@ -8,7 +8,7 @@ use logbus_wire::messages::describe_cluster::{DescribeClusterRequest, DescribeCl
 use logbus_wire::messages::unregister_broker::UnregisterBrokerRequest;
 use logbus_wire::messages::unregister_controller::UnregisterControllerRequest;
 
-/// Which nodes the address that was given belongs to (KIP-919).
+/// The endpoint type of the bootstrap address (KIP-919).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Side {
@@ -28,14 +28,14 @@ impl Side {
     }
 }
 
-/// A cluster's nodes of one side.
+/// The brokers or the controllers of a cluster.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct Nodes {
     /// The cluster's id.
     pub cluster_id: String,
-    /// The node that takes administrative requests; -1 if unknown.
+    /// The node that receives admin requests, or -1 if unknown.
     pub controller: i32,
-    /// In the order of the answer.
+    /// The nodes, in response order.
     pub nodes: Vec<Node>,
 }
 
@@ -44,27 +44,27 @@ pub struct Nodes {
 pub struct Node {
     /// `node.id`.
     pub id: i32,
-    /// Where it listens.
+    /// The advertised host.
     pub host: String,
-    /// Its port.
+    /// The advertised port.
     pub port: i32,
     /// `broker.rack`.
     pub rack: Option<String>,
-    /// Whether it is registered but does not serve.
+    /// Whether the node is fenced.
     pub fenced: bool,
 }
 
 impl Node {
-    /// `host:port`, with brackets around an IPv6 address.
+    /// Returns `host:port`, with brackets around an IPv6 address.
     pub fn address(&self) -> String {
         logbus_model::address(&self.host, self.port)
     }
 }
 
-/// Asks for the nodes.
+/// Lists the brokers or the controllers.
 ///
 /// # Errors
-/// [`crate::OpsError`] when the cluster cannot be asked, or the address is one of the other side.
+/// [`crate::OpsError`] if the request fails or the bootstrap address has the other endpoint type.
 pub async fn nodes(cluster: &Cluster, side: Side, include_fenced: bool) -> Result<Nodes> {
     let request = DescribeClusterRequest {
         endpoint_type: side.endpoint_type(),
@@ -87,8 +87,8 @@ pub async fn nodes(cluster: &Cluster, side: Side, include_fenced: bool) -> Resul
     })
 }
 
-/// The handle to send administrative requests to: the cluster itself from the brokers' side, where each forwards them,
-/// and the active controller alone from the controllers' side, where none does.
+/// Returns the client for admin requests. Brokers forward these requests, so any broker works. Controllers do not, so
+/// for them the client connects only to the active controller.
 pub async fn administrator(cluster: &Cluster, side: Side) -> Result<Cluster> {
     if side == Side::Brokers {
         return Ok(cluster.clone());
@@ -100,7 +100,8 @@ pub async fn administrator(cluster: &Cluster, side: Side) -> Result<Cluster> {
     Ok(Cluster::new(config))
 }
 
-/// Takes a node that will not come back off the list: a broker or a controller, as `node` says, asked from `side`.
+/// Unregisters a node that is permanently gone. `node` is its role, and `side` is the endpoint type that receives the
+/// request.
 pub async fn unregister(cluster: &Cluster, side: Side, node: Side, id: i32) -> Result<()> {
     let cluster = administrator(cluster, side).await?;
     let (name, error_code, error_message) = match node {

@@ -1,4 +1,4 @@
-//! Settings of topics, brokers, groups and clients' metrics: reading them with where they come from, changing some.
+//! Describes and alters the configs of topics, brokers, groups and client metrics subscriptions.
 
 pub mod impact;
 mod layers;
@@ -21,7 +21,7 @@ use logbus_wire::messages::list_config_resources::ListConfigResourcesRequest;
 /// Resources per request, which keeps responses small and changes below the controller's limit of 10,000 records.
 const RESOURCES_PER_REQUEST: usize = 200;
 
-/// What a setting belongs to (`ConfigResource.Type`).
+/// The type of a config resource (`ConfigResource.Type`).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum ResourceType {
@@ -31,14 +31,14 @@ pub enum ResourceType {
     Broker = 4,
     /// A broker's log levels.
     BrokerLogger = 8,
-    /// A subscription of client metrics (KIP-714).
+    /// A client metrics subscription (KIP-714).
     ClientMetrics = 16,
     /// A group (KIP-848).
     Group = 32,
 }
 
 impl ResourceType {
-    /// As documents name it.
+    /// Returns the name used in JSON output.
     pub const fn name(self) -> &'static str {
         match self {
             ResourceType::Topic => "topic",
@@ -50,43 +50,43 @@ impl ResourceType {
     }
 }
 
-/// Something that has settings.
+/// A config resource.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct Resource {
-    /// Its kind.
+    /// The resource type.
     #[serde(rename = "type")]
     pub kind: ResourceType,
-    /// Its name.
+    /// The resource name.
     pub name: String,
 }
 
 impl Resource {
-    /// A topic.
+    /// Returns the resource for a topic.
     pub fn topic(name: &str) -> Resource {
         Resource { kind: ResourceType::Topic, name: name.to_owned() }
     }
 
-    /// A broker by id, or the default of all brokers.
+    /// Returns the resource for a broker, or for the cluster-wide default if `id` is `None`.
     pub fn broker(id: Option<i32>) -> Resource {
         Resource { kind: ResourceType::Broker, name: id.map(|id| id.to_string()).unwrap_or_default() }
     }
 
-    /// A group.
+    /// Returns the resource for a group.
     pub fn group(name: &str) -> Resource {
         Resource { kind: ResourceType::Group, name: name.to_owned() }
     }
 
-    /// The loggers of one broker.
+    /// Returns the resource for a broker's loggers.
     pub fn broker_logger(id: i32) -> Resource {
         Resource { kind: ResourceType::BrokerLogger, name: id.to_string() }
     }
 
-    /// A subscription of client metrics.
+    /// Returns the resource for a client metrics subscription.
     pub fn client_metrics(name: &str) -> Resource {
         Resource { kind: ResourceType::ClientMetrics, name: name.to_owned() }
     }
 
-    /// Settings and loggers of one broker are answered by that broker alone.
+    /// Returns the node to send requests to. Only a broker itself serves its configs and loggers.
     fn target(&self) -> Target<'static> {
         match self.kind {
             ResourceType::Broker | ResourceType::BrokerLogger => self.name.parse().map_or(Target::Any, Target::Broker),
@@ -99,7 +99,7 @@ impl std::fmt::Display for Resource {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         match (self.kind, self.name.as_str()) {
             (ResourceType::Topic, name) => write!(f, "topic {name}"),
-            (ResourceType::Broker, "") => write!(f, "default of all brokers"),
+            (ResourceType::Broker, "") => write!(f, "cluster-wide broker defaults"),
             (ResourceType::Broker, name) => write!(f, "broker {name}"),
             (ResourceType::BrokerLogger, name) => write!(f, "loggers of broker {name}"),
             (ResourceType::ClientMetrics, name) => write!(f, "client metrics {name}"),
@@ -108,7 +108,7 @@ impl std::fmt::Display for Resource {
     }
 }
 
-/// Where a value comes from (`ConfigEntry.ConfigSource`).
+/// The source of a config value (`ConfigEntry.ConfigSource`).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "kebab-case")]
 #[allow(missing_docs)]
@@ -125,7 +125,7 @@ pub enum Source {
 }
 
 impl Source {
-    /// From the number on the wire.
+    /// Converts from the protocol ID.
     pub const fn from_id(id: i8) -> Source {
         match id {
             1 => Source::Topic,
@@ -140,7 +140,7 @@ impl Source {
         }
     }
 
-    /// The name that Kafka's tools print.
+    /// Returns the name that Kafka's tools print.
     pub const fn kafka_name(self) -> &'static str {
         match self {
             Source::Unknown => "UNKNOWN",
@@ -155,7 +155,7 @@ impl Source {
         }
     }
 
-    /// A word for a person.
+    /// Returns a short label for display.
     pub const fn word(self) -> &'static str {
         match self {
             Source::Unknown => "unknown",
@@ -171,35 +171,35 @@ impl Source {
     }
 }
 
-/// A setting and where its value comes from.
+/// A config, with its value and source.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct ConfigEntry {
     /// The name.
     pub name: String,
     /// The value; `None` when it is null or secret.
     pub value: Option<String>,
-    /// Where the value comes from.
+    /// The source of the value.
     pub source: Source,
     /// Whether it is a secret.
     pub sensitive: bool,
-    /// Whether it can only be set in the broker's file.
+    /// Whether it can be set only in the broker's config file.
     pub read_only: bool,
-    /// The values it would have if the nearer ones were unset, nearest first.
+    /// The values at each level, highest precedence first.
     pub synonyms: Vec<Synonym>,
 }
 
-/// One of the places a value may come from.
+/// The value of a config at one level.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct Synonym {
-    /// The name there.
+    /// The config name at this level.
     pub name: String,
-    /// The value there.
+    /// The value at this level.
     pub value: Option<String>,
-    /// The place.
+    /// The level.
     pub source: Source,
 }
 
-/// Refuses a broker that is not there: a request to it would wait for it to come.
+/// Fails if the target is an unknown broker. A request would otherwise wait for that broker to appear.
 async fn check_registered(cluster: &Cluster, target: Target<'_>) -> Result<()> {
     match target {
         Target::Broker(id) if !cluster.metadata(Topics::None).await?.brokers.contains_key(&id) => {
@@ -210,24 +210,24 @@ async fn check_registered(cluster: &Cluster, target: Target<'_>) -> Result<()> {
     }
 }
 
-/// The settings of one resource, or why they cannot be read.
+/// The configs of one resource, or the error from describing them.
 #[derive(Clone, Debug)]
 pub struct ResourceConfigs {
-    /// What they belong to.
+    /// The resource.
     pub resource: Resource,
-    /// In the broker's order.
+    /// The configs, in response order.
     pub result: Result<Vec<ConfigEntry>, Refusal>,
 }
 
-/// Reads all settings of some resources.
+/// Describes all configs of `resources`.
 pub async fn describe(cluster: &Cluster, resources: &[Resource], synonyms: bool) -> Result<Vec<ResourceConfigs>> {
     describe_at(cluster, Side::Brokers, resources, synonyms).await
 }
 
-/// The same from either side: controllers answer for their own cluster as brokers do.
+/// Like [`describe`], but through brokers or controllers.
 ///
 /// # Errors
-/// As [`describe`].
+/// As for [`describe`].
 pub async fn describe_at(
     cluster: &Cluster,
     side: Side,
@@ -237,7 +237,7 @@ pub async fn describe_at(
     let cluster = &administrator(cluster, side).await?;
     let target_of = |resource: &Resource| if side == Side::Brokers { resource.target() } else { Target::Any };
     let mut described = Vec::with_capacity(resources.len());
-    // A broker answers only for itself; any broker answers for the rest.
+    // Only a broker itself serves its configs. Any broker serves the other resources.
     let (own, shared): (Vec<_>, Vec<_>) = resources.iter().partition(|r| matches!(target_of(r), Target::Broker(_)));
     let batches = own.into_iter().map(|r| vec![r]).chain(shared.chunks(10 * RESOURCES_PER_REQUEST).map(<[_]>::to_vec));
     for batch in batches {
@@ -277,21 +277,21 @@ pub async fn describe_at(
     Ok(described)
 }
 
-/// What to do with one setting (KIP-339).
+/// An incremental config operation (KIP-339).
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Change {
-    /// Give it a value.
+    /// Sets the value.
     Set(String),
-    /// Fall back to the next place.
+    /// Deletes the override, so that the next level applies.
     Unset,
-    /// Add elements to a list.
+    /// Appends elements to a list.
     Append(String),
-    /// Take elements out of a list.
+    /// Removes elements from a list.
     Subtract(String),
 }
 
-/// Changes settings of one resource, all or none; with `validate_only` only asks whether it could be done.
+/// Alters the configs of one resource atomically. With `validate_only`, only validates the changes.
 pub async fn alter(
     cluster: &Cluster,
     resource: &Resource,
@@ -301,10 +301,10 @@ pub async fn alter(
     alter_at(cluster, Side::Brokers, resource, changes, validate_only).await
 }
 
-/// The same from either side.
+/// Like [`alter`], but through brokers or controllers.
 ///
 /// # Errors
-/// As [`alter`].
+/// As for [`alter`].
 pub async fn alter_at(
     cluster: &Cluster,
     side: Side,
@@ -323,7 +323,7 @@ pub async fn alter_at(
     let response = cluster.request(target, &request).await?;
     for r in response.responses {
         Refusal::check(r.error_code, r.error_message)
-            .map_err(|refusal| refusal.about(format!("cannot change the settings of {resource}")))?;
+            .map_err(|refusal| refusal.about(format!("cannot alter the config of {resource}")))?;
     }
     Ok(())
 }
@@ -371,19 +371,21 @@ pub(crate) async fn alter_many(
         for (resource, _) in batch {
             let result = match responses.iter().find(|r| r.resource_name == resource.name) {
                 Some(r) => Refusal::check(r.error_code, r.error_message.clone()),
-                None => Refusal::check(ErrorCode::UnknownServerError.code(), Some("the response omits it".to_owned())),
+                None => {
+                    Refusal::check(ErrorCode::UnknownServerError.code(), Some("missing from the response".to_owned()))
+                }
             };
-            results.push(result.map_err(|refusal| refusal.about(format!("cannot change the settings of {resource}"))));
+            results.push(result.map_err(|refusal| refusal.about(format!("cannot alter the config of {resource}"))));
         }
     }
     Ok(results)
 }
 
-/// The names of all resources of one kind that have settings of their own (KIP-1142; before it of client metrics alone).
+/// Lists the resources of one type that have their own configs (KIP-1142). Older brokers list only client metrics.
 pub async fn list(cluster: &Cluster, kind: ResourceType) -> Result<Vec<String>> {
     let request = ListConfigResourcesRequest { resource_types: vec![kind as i8] };
     let answer = cluster.request(Target::Any, &request).await?;
-    ClientError::check(answer.error_code, None, || "cannot list what has settings".into())?;
+    ClientError::check(answer.error_code, None, || "cannot list config resources".into())?;
     let of_kind = answer.config_resources.into_iter().filter(|r| r.resource_type == kind as i8);
     Ok(of_kind.map(|r| r.resource_name).collect())
 }

@@ -1,8 +1,9 @@
-//! Step by step to a cluster and through it: the first step that fails says what is wrong.
+//! Step-by-step connection diagnostics. The first step that fails shows what is wrong.
 //!
-//! `reach` goes from a name to a broker that answers, `advertised` from there to every broker, `standing` asks who leads and
-//! who is missing, `probe` does what a client does, `rights` asks what this one may do, and `settings` looks for those that
-//! will hurt. `node` is for a node that does not join: it takes that node's own ways to the others.
+//! `reach` connects to a bootstrap address, `advertised` connects to every broker, and `membership` checks the
+//! controller and fenced brokers. `probe` acts as a client, `permissions` checks its authorized operations, and
+//! `settings` finds risky configs. `node` diagnoses a node that cannot join the cluster, using that node's own
+//! connection settings.
 
 mod advertised;
 pub mod node;
@@ -17,30 +18,30 @@ use serde::Serialize;
 use super::OpsError;
 use logbus_client::{ClientConfig, ClientError, Cluster, Topics};
 
-/// How a step ended.
+/// The result of a step.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Health {
-    /// As it should be.
+    /// The step passed.
     Ok,
-    /// It works, and will not for long, or not for all.
+    /// The step passed, but may fail soon or for some clients.
     Warning,
-    /// It does not work.
+    /// The step failed.
     Failed,
 }
 
-/// One step.
+/// One diagnostic step.
 #[derive(Clone, Debug, Serialize)]
 pub struct Step {
-    /// What was tried: `dns`, `tcp`, `tls`, `sasl`, `api-versions`, `advertised`, or a permission.
+    /// The kind of step: `dns`, `tcp`, `tls`, `sasl`, `api-versions`, `advertised`, or a permission check.
     pub step: &'static str,
-    /// At what.
+    /// The address or resource that was checked.
     pub subject: String,
-    /// How it ended.
+    /// The result.
     pub health: Health,
-    /// What was found.
+    /// The finding.
     pub detail: String,
-    /// What helps.
+    /// The suggested fix.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub hint: Option<String>,
 }
@@ -55,7 +56,7 @@ impl Step {
         self
     }
 
-    /// What fails, and stands in nobody's way.
+    /// Downgrades a failure to a warning.
     fn soften(&mut self) {
         if self.health == Health::Failed {
             self.health = Health::Warning;
@@ -68,34 +69,34 @@ impl Step {
     }
 }
 
-/// What to look at.
+/// Optional checks to run.
 #[derive(Clone, Debug, Default)]
 pub struct Checkup {
     /// A topic to read from.
     pub topic: Option<String>,
-    /// Whether to write a record to it, too.
+    /// Whether to also produce a record to the topic.
     pub write: bool,
-    /// A group to consume as.
+    /// A group to check permissions for.
     pub group: Option<String>,
 }
 
-/// The steps that were taken, in order.
+/// The steps that ran, in order.
 #[derive(Clone, Debug, Default, Serialize)]
 pub struct Report {
     /// The steps.
     pub steps: Vec<Step>,
-    /// Whether a broker answered at all.
+    /// Whether any broker responded.
     pub reached: bool,
 }
 
 impl Report {
-    /// The first step that failed.
+    /// Returns the first step that failed.
     pub fn failure(&self) -> Option<&Step> {
         self.steps.iter().find(|step| step.health == Health::Failed)
     }
 }
 
-/// Takes every step that can be taken. `said` gets each as it is done.
+/// Runs all possible steps, and calls `on_step` after each one.
 pub async fn check(config: &ClientConfig, checkup: &Checkup, said: &mut (dyn FnMut(&Step) + Send)) -> Report {
     let mut report = Report::default();
     let mut note = |report: &mut Report, step: Step| {

@@ -1,4 +1,4 @@
-//! Why an operation did not come about, and what each part of a larger one came to.
+//! Errors of operations, and per-item results of batch operations.
 
 use serde::Serialize;
 
@@ -8,35 +8,35 @@ use logbus_model::ErrorCode;
 /// The result of an operation.
 pub type Result<T, E = OpsError> = std::result::Result<T, E>;
 
-/// Why an operation was not done.
+/// An error from an operation.
 #[derive(Clone, Debug, thiserror::Error)]
 pub enum OpsError {
-    /// The cluster was not reached, or said no.
+    /// The cluster was unreachable or rejected the request.
     #[error(transparent)]
     Client(#[from] ClientError),
-    /// What was asked for makes no sense.
+    /// The request is invalid.
     #[error("{0}")]
     Invalid(String),
-    /// It would be wrong to go on as things are.
+    /// The operation is unsafe in the cluster's current state.
     #[error("{message}")]
     Blocked {
-        /// What stands in the way.
+        /// The reason.
         message: String,
-        /// The things in the way, one a line.
+        /// The blocking items, one per line.
         details: Vec<String>,
-        /// What to do about it.
+        /// The suggested fix.
         hint: String,
     },
-    /// Nobody leads partitions that must be asked: an election is under way, or no replica in sync is up.
+    /// Partitions that the operation needs have no leader: an election is in progress, or no in-sync replica is up.
     #[error("The partitions \"{partitions}\" have no leader")]
     Leaderless {
-        /// `topic-partition`, separated by commas.
+        /// Comma-separated `topic-partition` names.
         partitions: String,
     },
 }
 
 impl OpsError {
-    /// Whether asking again may help: a broker is down, or does not know yet who took over.
+    /// Returns whether a retry may succeed, for example because a broker is down or has stale metadata.
     pub fn may_pass(&self) -> bool {
         let passes = |code: ErrorCode| code.is_retriable();
         match self {
@@ -46,13 +46,14 @@ impl OpsError {
         }
     }
 
-    /// What the operator can do about it.
+    /// Returns advice for the operator.
     pub fn hint(&self) -> Option<String> {
         match self {
             OpsError::Client(e) => e.hint(),
             OpsError::Blocked { hint, .. } => Some(hint.clone()),
             OpsError::Leaderless { .. } => Some(
-                "start a broker that has them in sync: `logbus isr` shows which; or give it longer with --timeout"
+                "start a broker that has an in-sync replica of them (`logbus isr` shows which), or wait longer with \
+                 --timeout"
                     .into(),
             ),
             OpsError::Invalid(_) => None,
@@ -60,20 +61,20 @@ impl OpsError {
     }
 }
 
-/// A correct no from the cluster, for one of several things asked.
+/// An error that the cluster returned for one item of a request.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Refusal {
-    /// The protocol's code.
+    /// The protocol error code.
     pub code: ErrorCode,
-    /// The broker's words, if it sent some.
+    /// The broker's error message, if any.
     pub message: Option<String>,
 }
 
 impl Refusal {
-    /// `Ok` for code 0.
+    /// Returns `Ok` for error code 0.
     ///
     /// # Errors
-    /// The refusal, for any other code.
+    /// A `Refusal` for any other code.
     pub fn check(code: i16, message: Option<String>) -> Result<(), Refusal> {
         match ErrorCode::from_code(code) {
             ErrorCode::None => Ok(()),
@@ -81,12 +82,12 @@ impl Refusal {
         }
     }
 
-    /// The broker's words, or those of the code.
+    /// Returns the broker's message, or the default message of the code.
     pub fn text(&self) -> &str {
         self.message.as_deref().unwrap_or(self.code.message())
     }
 
-    /// As an error of a single operation about `subject`.
+    /// Converts this into the error of a single operation on `subject`.
     pub fn about(self, subject: impl Into<String>) -> OpsError {
         ClientError::refused(subject, self.code, self.message).into()
     }
@@ -102,12 +103,12 @@ impl Serialize for Refusal {
     }
 }
 
-/// What became of one named thing.
+/// The result for one named item.
 #[derive(Clone, Debug, Serialize)]
 pub struct Outcome<T = ()> {
-    /// Its name.
+    /// The item's name.
     pub name: String,
-    /// What it came to.
+    /// The result.
     #[serde(flatten, serialize_with = "outcome", bound(serialize = "T: Serialize"))]
     pub result: Result<T, Refusal>,
 }

@@ -1,11 +1,10 @@
-//! What a verdict rests on: an active controller, and an answer of every broker that it is about. Metadata tells what its
-//! broker believes; without these two it may be hours old, and nothing may be called well on its word.
+//! The evidence that a verdict needs: an active controller, and a response from every broker involved. Metadata is only
+//! one broker's view. Without this evidence it may be hours old, so it cannot show that anything is healthy.
 //!
-//! The whole way: before a command, a Kafka-named tool, a REST answer, a runbook or `top` calls anything well,
-//! `ops/evidence` asks for the active controller and for a word of every broker that should serve, and each face says
-//! who is missing; `ops/causes` and `ops/in_sync` have the findings and the rules that all share. `client/silence`
-//! keeps that short: it tells a broker at work on an answer from one that hangs by a second connection, and remembers
-//! who did not answer.
+//! Before a native command, a Kafka-named tool, a REST route, a runbook or `top` reports anything as healthy, it
+//! gathers this evidence and names the nodes that are missing. `ops/causes` and `ops/in_sync` hold the shared findings
+//! and rules. The client keeps the check fast: it uses a second connection to distinguish a busy broker from a hung
+//! one, and remembers which brokers did not respond.
 
 use std::fmt;
 use std::time::Duration;
@@ -20,46 +19,46 @@ use logbus_model::{ErrorCode, SortRows as _};
 use logbus_wire::messages::describe_quorum::DescribeQuorumResponse;
 use logbus_wire::messages::metadata::MetadataRequest;
 
-/// So long a new controller is waited for: the lead that is handed over is taken long before.
+/// Time to wait for a new controller. A leadership handover takes much less.
 const ELECTION: Duration = Duration::from_millis(700);
-/// So long a controller that is there may take for an answer: garbage is collected, disks are slow.
+/// Time to wait for a response from the active controller, which allows for GC pauses and slow disks.
 const SILENCE: Duration = Duration::from_secs(2);
-/// It answers within so many times the round trip of a simple question, however slow the machines and the way to them.
+/// On slow machines or networks, the timeouts grow to this multiple of a simple request's round-trip time.
 const ROUND_TRIPS: u32 = 20;
-/// A way slower than this is taken for a fault.
+/// Upper limit for those timeouts. Anything slower counts as a failure.
 const LONGEST: Duration = Duration::from_secs(5);
-/// What is said where the cluster does not say more.
-const NOBODY: &str = "no active controller answers";
-/// How often the cluster is asked again whether a broker that does not answer still counts.
+/// The message used when the cluster gives no reason.
+const NOBODY: &str = "no active controller is responding";
+/// Number of times to check again whether an unreachable broker is still listed as live.
 const LOOKS_AGAIN: usize = 3;
-/// Between two questions whether there is one now.
+/// Delay between retries.
 const PAUSE: Duration = Duration::from_millis(200);
 
-/// Who answered for what a cluster says of itself.
+/// The nodes that confirmed the cluster's metadata, or failed to.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
 pub struct Evidence {
-    /// The active controller, where the cluster names it.
+    /// The active controller, if the cluster names it.
     pub controller: Option<i32>,
-    /// Who did not answer; nobody, when all that is told is of now.
+    /// The nodes that did not respond. If this is empty, the metadata is current.
     pub missing: Vec<Missing>,
 }
 
-/// One who did not answer.
+/// A node that did not respond.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "kebab-case", tag = "missing")]
 pub enum Missing {
-    /// No controller is active: what brokers tell of partitions, and of each other, was so when there was one.
+    /// No controller is active, so the brokers' metadata dates from when there was one.
     Controller {
-        /// Since when, in the broker's words, or how it was seen.
+        /// The broker's message, which says since when, or a default reason.
         why: String,
     },
-    /// A broker that the cluster takes for one that serves.
+    /// A broker that the cluster lists as live.
     Broker {
         /// `node.id`.
         id: i32,
-        /// Where it should answer.
+        /// The broker's address.
         address: String,
-        /// What came instead.
+        /// The error.
         why: String,
     },
 }
@@ -67,14 +66,14 @@ pub enum Missing {
 impl fmt::Display for Missing {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Missing::Controller { why } => write!(f, "{why}: what brokers tell of partitions may be old"),
-            Missing::Broker { id, address, why } => write!(f, "broker {id} does not answer ({address}: {why})"),
+            Missing::Controller { why } => write!(f, "{why}: the brokers' partition metadata may be stale"),
+            Missing::Broker { id, address, why } => write!(f, "broker {id} is unreachable ({address}: {why})"),
         }
     }
 }
 
 impl Missing {
-    /// The command that shows more.
+    /// Returns the command that shows more detail.
     pub fn next(&self) -> String {
         match self {
             Missing::Controller { .. } => "logbus quorum describe".to_owned(),
@@ -84,8 +83,8 @@ impl Missing {
 }
 
 impl Evidence {
-    /// Asks every broker that the cluster takes for one that serves, and for the active controller. Where the broker that
-    /// this client began with has lost the controller and another has not, that one is asked from then on.
+    /// Contacts every live broker and looks for the active controller. If the bootstrap broker has lost the controller
+    /// and another broker has not, the client uses that broker from then on.
     pub async fn gather(cluster: &Cluster) -> Result<Evidence> {
         let metadata = cluster.metadata(Topics::None).await?;
         let (silent, controller) = tokio::join!(silent(cluster, &metadata), controller(cluster, &metadata));
@@ -100,24 +99,24 @@ impl Evidence {
         Ok(Evidence { controller, missing: why.into_iter().chain(silent).collect() })
     }
 
-    /// Whether there is an active controller right now, or why it is taken for missing.
+    /// Returns the active controller, or the reason why there seems to be none. Does not wait for an election.
     pub async fn leader_now(cluster: &Cluster) -> Result<Result<Option<i32>, String>> {
         let metadata = cluster.metadata(Topics::None).await?;
         let answer = cluster.ask_who_leads(Target::Any).await;
         Ok(led_by(answer, &metadata).map_err(|told| told.unwrap_or_else(|| NOBODY.to_owned())))
     }
 
-    /// Whether all answered.
+    /// Returns whether all nodes responded.
     pub const fn is_whole(&self) -> bool {
         self.missing.is_empty()
     }
 
-    /// Whether there is an active controller.
+    /// Returns whether there is an active controller.
     pub fn is_led(&self) -> bool {
         !self.missing.iter().any(|missing| matches!(missing, Missing::Controller { .. }))
     }
 
-    /// Brokers that should serve and do not answer.
+    /// Returns the live brokers that did not respond.
     pub fn silent(&self) -> impl Iterator<Item = i32> {
         self.missing.iter().filter_map(|missing| match missing {
             Missing::Broker { id, .. } => Some(*id),
@@ -126,8 +125,8 @@ impl Evidence {
     }
 }
 
-/// Those that the cluster still takes for brokers that serve a moment later: it learns of a crash within a fraction of a second,
-/// and what it knows itself is no gap in what it says.
+/// Keeps the brokers that the cluster still lists as live a moment later. The cluster detects a crash within a fraction
+/// of a second, and a failure that it already knows about does not make its metadata stale.
 async fn still_live(cluster: &Cluster, mut silent: Vec<Missing>) -> Vec<Missing> {
     for _ in 0..LOOKS_AGAIN {
         sleep(PAUSE).await;
@@ -155,15 +154,16 @@ async fn silent(cluster: &Cluster, metadata: &Metadata) -> Vec<Missing> {
     silent
 }
 
-/// The active controller, `None` where the cluster has one and does not say which; or why it is taken for missing.
+/// Returns the active controller, `None` if the cluster has one but does not name it, or the reason why there seems to
+/// be none.
 async fn controller(cluster: &Cluster, metadata: &Metadata) -> Result<Option<i32>, String> {
-    // Whoever cannot be reached is asked below, and fails there.
+    // Connection errors surface in the requests below.
     let _ = cluster.prepare_to_ask(Target::Any).await;
     let begun = Instant::now();
     let _ = cluster.metadata(Topics::None).await;
     let round_trip = begun.elapsed();
     let slowly = |usual: Duration| Instant::now() + usual.max(round_trip * ROUND_TRIPS).min(LONGEST);
-    // Who waits longer for slow brokers does so for a slow controller.
+    // A longer timeout for slow brokers also applies to the controller.
     let patience = cluster.config().patience.unwrap_or_default();
     let (until, silent_until) = (slowly(ELECTION), slowly(SILENCE).max(Instant::now() + patience));
     let mut why = NOBODY.to_owned();
@@ -180,7 +180,7 @@ async fn controller(cluster: &Cluster, metadata: &Metadata) -> Result<Option<i32
         }
         sleep(PAUSE).await;
     }
-    // One broker may have lost it, and others not.
+    // One broker may have lost the controller while others have not.
     for (id, broker) in &metadata.brokers {
         let until = Instant::now() + PAUSE.max(round_trip * ROUND_TRIPS / 4).min(LONGEST);
         if let Ok(answer) = timeout_at(until, cluster.ask_who_leads(Target::Broker(*id))).await
@@ -193,7 +193,7 @@ async fn controller(cluster: &Cluster, metadata: &Metadata) -> Result<Option<i32
     Err(why)
 }
 
-/// What an answer proves.
+/// Returns the active controller that a DescribeQuorum response proves to exist.
 fn led_by(
     answer: Result<DescribeQuorumResponse, ClientError>,
     metadata: &Metadata,
@@ -201,13 +201,13 @@ fn led_by(
     let named = || Ok((metadata.controller >= 0).then_some(metadata.controller));
     let answer = match answer {
         Ok(answer) => answer,
-        // Clusters that do not speak of their quorum: their word for the controller is all there is.
+        // Without DescribeQuorum, the controller ID in the metadata is the only evidence.
         Err(ClientError::Unsupported { .. }) if metadata.controller >= 0 => return named(),
         Err(_) => return Err(None),
     };
     match ErrorCode::from_code(answer.error_code) {
         ErrorCode::None => {}
-        // Whoever may not ask was told so by the controller.
+        // The authorization error came from the controller, so there is one.
         ErrorCode::ClusterAuthorizationFailed => return named(),
         _ => return Err(answer.error_message.filter(|message| !message.is_empty())),
     }
@@ -238,7 +238,7 @@ mod tests {
     }
 
     #[test]
-    fn only_a_leader_or_its_refusal_proves_that_there_is_one() {
+    fn only_a_leader_id_or_an_authorization_error_proves_an_active_controller() {
         let metadata = Metadata { controller: 2, ..Default::default() };
         assert_eq!(led_by(answer(3, ErrorCode::None, ""), &metadata), Ok(Some(3)));
         assert_eq!(led_by(answer(-1, ErrorCode::ClusterAuthorizationFailed, ""), &metadata), Ok(Some(2)));
@@ -247,7 +247,7 @@ mod tests {
         assert_eq!(told, Err(Some("no active controller since noon".to_owned())));
     }
 
-    /// A client with much patience, of a cluster whose controller takes longer than any that is waited for otherwise.
+    /// Returns a client with a long timeout, for a cluster whose controller responds after the default timeout.
     async fn slow_controller() -> Cluster {
         let slow = scripted::cluster(|asked| match asked.key {
             ApiKey::DescribeCluster => asked.answer(&DescribeClusterResponse::default()),
@@ -261,7 +261,7 @@ mod tests {
     }
 
     #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
-    async fn a_slow_controller_is_waited_for_as_long_as_a_slow_broker() {
+    async fn the_broker_timeout_also_applies_to_a_slow_controller() {
         let (one, other) = (slow_controller().await, slow_controller().await);
         let (evidence, quorum) = tokio::join!(Evidence::gather(&one), describe_soon(&other, Side::Brokers));
         assert_eq!((evidence.unwrap().controller, quorum.unwrap().leader_id), (Some(3), 3));

@@ -1,4 +1,4 @@
-//! Features of a cluster (KIP-584): what its nodes support, what is switched on, and changing that.
+//! Describes and updates feature levels (KIP-584).
 
 pub use logbus_model::feature_levels::{
     KRAFT_VERSION, LATEST_METADATA_VERSION, METADATA_VERSION, NEWEST_METADATA_VERSION, dependencies, is_known,
@@ -17,26 +17,26 @@ use logbus_wire::messages::update_features::{FeatureUpdateKey, UpdateFeaturesReq
 /// The features of a cluster.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct Features {
-    /// Rises with every change; `None` when there is none yet.
+    /// The finalized features epoch, which increases with every change. `None` if there is none yet.
     pub epoch: Option<i64>,
-    /// By name.
+    /// The features, sorted by name.
     pub features: Vec<Feature>,
 }
 
 /// One feature.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct Feature {
-    /// Its name.
+    /// The feature name.
     pub name: String,
-    /// Lowest level that the node asked supports.
+    /// Lowest level that the responding node supports.
     pub min: i16,
     /// Highest level that it supports.
     pub max: i16,
-    /// The level that is switched on; 0 for none.
+    /// The finalized level, or 0 if the feature is disabled.
     pub finalized: i16,
 }
 
-/// Reads the features as the node behind the address sees them.
+/// Describes the features as the bootstrap node reports them.
 pub async fn describe(cluster: &Cluster, side: Side) -> Result<Features> {
     let cluster = cluster::administrator(cluster, side).await?;
     let connection = cluster.connection(Target::Any).await?;
@@ -54,19 +54,19 @@ pub async fn describe(cluster: &Cluster, side: Side) -> Result<Features> {
     Ok(Features { epoch, features: features.into_values().collect() })
 }
 
-/// Which way a change may go (`UpgradeType`).
+/// The allowed direction of a change (`UpgradeType`).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum UpgradeType {
-    /// Up only.
+    /// Upgrade only.
     Upgrade = 1,
-    /// Down, where nothing that is stored is lost by it.
+    /// Downgrade, if no metadata is lost.
     SafeDowngrade = 2,
-    /// Down, whatever is lost.
+    /// Downgrade, even if metadata is lost.
     UnsafeDowngrade = 3,
 }
 
-/// Changes the levels of features, all or none; with `dry_run` only says whether it would.
+/// Updates feature levels atomically. With `dry_run`, only validates the update.
 pub async fn update(
     cluster: &Cluster,
     side: Side,

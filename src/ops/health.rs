@@ -1,7 +1,8 @@
-//! Whether a cluster is well, as checks with a value, a limit and a level; all through the protocol, so of any cluster.
+//! Cluster health checks, each with a value, a limit and a level. They use only the Kafka protocol, so they work on any
+//! cluster.
 //!
-//! `facts` asks the cluster, `judge` holds what it said against the limits; the two meet in [`check`]. `certificates` has
-//! the rule for when one ends too soon.
+//! `facts` queries the cluster, `checks` compares the results with the limits, and [`check`] combines the two.
+//! `certificates` decides when a certificate expires too soon.
 
 pub mod certificates;
 mod consumers;
@@ -21,32 +22,33 @@ use crate::Result;
 use logbus_client::Cluster;
 use logbus_model::SortRows as _;
 
-/// What is too much. What is above the limit fails.
+/// Thresholds for the checks. A value above its limit fails.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub struct Limits {
-    /// Partitions without leader.
+    /// Partitions without a leader.
     pub offline: u64,
     /// Partitions whose ISR is smaller than their replica set.
     pub under_replicated: u64,
-    /// Partitions with fewer in sync than `min.insync.replicas`.
+    /// Partitions with fewer in-sync replicas than `min.insync.replicas`.
     pub under_min_isr: u64,
-    /// Records that a group has not read of a topic.
+    /// Lag of one group on one topic, in records.
     pub lag: u64,
-    /// The lag that is worth a warning.
+    /// Lag that causes a warning.
     pub lag_warn: u64,
-    /// 99th percentile of the time of a request, in milliseconds.
+    /// 99th percentile of request latency, in milliseconds.
     pub p99_ms: f64,
-    /// Changes of ISRs a minute.
+    /// ISR changes per minute.
     pub isr_changes: u64,
-    /// Percent of the partitions that a broker is to lead and others do: `leader.imbalance.per.broker.percentage`.
+    /// Percentage of a broker's preferred partitions that other brokers lead
+    /// (`leader.imbalance.per.broker.percentage`).
     pub imbalance_percent: f64,
-    /// How long a transaction may hold readers of committed records back before it is worth a warning.
+    /// Time that a transaction may block `read_committed` consumers before it causes a warning.
     pub transaction: Duration,
-    /// Percent of a disk that is used.
+    /// Disk usage in percent.
     pub disk_percent: f64,
-    /// Percent of the network's capacity that is used.
+    /// Network usage in percent of capacity.
     pub network_percent: f64,
-    /// Time before the end of a certificate that is worth a warning.
+    /// Time before a certificate expires at which it causes a warning.
     pub certificate: Duration,
 }
 
@@ -69,67 +71,67 @@ impl Default for Limits {
     }
 }
 
-/// How closely to look.
+/// Sampling options for the checks.
 #[derive(Clone, Copy, Debug)]
 pub struct Look {
-    /// How long ISRs, requests and traffic are watched; zero leaves out what needs time.
+    /// Time for which ISRs, request latency and traffic are sampled. Zero skips the checks that need a sample.
     pub sample: Duration,
-    /// Bytes a second that the network of a broker carries; without it its use cannot be told.
+    /// A broker's network capacity in bytes per second. Without it, network usage is unknown.
     pub network: Option<u64>,
 }
 
-/// How bad it is, worst first.
+/// The severity of a result, worst first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Level {
     /// Above the limit.
     Fail,
-    /// Worth a look.
+    /// Needs attention.
     Warn,
-    /// As it should be.
+    /// Healthy.
     Ok,
-    /// The cluster does not tell.
+    /// The cluster does not report the value.
     Unknown,
 }
 
-/// What a value counts.
+/// The unit of a value.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Unit {
-    /// Things.
+    /// A count.
     Count,
     /// Milliseconds.
     Ms,
     /// Percent.
     Percent,
-    /// Things a minute.
+    /// A count per minute.
     PerMinute,
 }
 
-/// One question and its answer.
+/// The result of one health check.
 #[derive(Clone, Debug, PartialEq, Serialize)]
 pub struct Check {
-    /// What is asked: `under-replicated partitions`.
+    /// The name of the check, such as `under-replicated partitions`.
     pub check: &'static str,
-    /// The answer.
+    /// The severity.
     pub level: Level,
-    /// What was found; `None` when the cluster does not tell.
+    /// The measured value, or `None` if the cluster does not report it.
     pub value: Option<f64>,
-    /// What would be too much.
+    /// The threshold.
     pub limit: f64,
-    /// What both count.
+    /// The unit of the value and the limit.
     pub unit: Unit,
-    /// Which things, or why there is no value.
+    /// The affected resources, or the reason why there is no value.
     pub detail: String,
-    /// The command that shows more.
+    /// The command that shows more detail.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub next: Option<String>,
 }
 
-/// Asks every question; those that are answered badly come first.
+/// Runs all checks and returns them worst first.
 ///
 /// # Errors
-/// [`crate::OpsError`] when the cluster cannot be asked at all; what it does not tell is a check of level unknown.
+/// [`crate::OpsError`] if the cluster is unreachable. A value that it does not report gives a check of level unknown.
 pub async fn check(cluster: &Cluster, look: Look, limits: &Limits) -> Result<Vec<Check>> {
     let (facts, gaps) = facts::gather_with_gaps(cluster, look).await?;
     let mut checks = judge(&facts, limits);
@@ -144,7 +146,7 @@ pub async fn check(cluster: &Cluster, look: Look, limits: &Limits) -> Result<Vec
     Ok(checks)
 }
 
-/// The worst of the levels, unknown ones aside.
+/// Returns the worst level, ignoring unknown ones.
 pub fn worst(checks: &[Check]) -> Level {
     checks.iter().map(|check| check.level).filter(|level| *level != Level::Unknown).min().unwrap_or(Level::Ok)
 }

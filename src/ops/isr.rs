@@ -1,4 +1,4 @@
-//! Replicas that are not in sync: how far behind they are, and why.
+//! Finds out-of-sync replicas, how far behind they are, and why.
 
 mod since;
 
@@ -19,13 +19,13 @@ use crate::Result;
 use logbus_client::{At, Cluster, Target, Topics};
 use logbus_wire::messages::list_offsets::{ListOffsetsPartition, ListOffsetsRequest, ListOffsetsTopic};
 
-/// Partitions asked for at once.
+/// Maximum number of partitions per request.
 const PAGE: i32 = 2_000;
-/// Who may ask a follower for its offsets (`ListOffsetsRequest.DEBUGGING_REPLICA_ID`).
+/// The replica ID that may request offsets from a follower (`ListOffsetsRequest.DEBUGGING_REPLICA_ID`).
 const DEBUGGING_REPLICA: i32 = -2;
-/// How long the quorum may take to say since when brokers are silent.
+/// Timeout for DescribeQuorum, which gives the time of each broker's last fetch.
 const PATIENCE: Duration = Duration::from_secs(1);
-/// The timestamp that asks for the end of a log.
+/// The ListOffsets timestamp for the log end offset.
 const LATEST: i64 = -1;
 
 /// A replica that is not in sync.
@@ -37,42 +37,42 @@ pub struct OutOfSync {
     pub partition: i32,
     /// The leader, if there is one.
     pub leader: Option<i32>,
-    /// Replicas in sync.
+    /// The in-sync replicas.
     pub isr: Vec<i32>,
     /// `min.insync.replicas` of the topic.
     pub min_isr: usize,
     /// The replica.
     pub replica: i32,
-    /// Records that the leader has and it has not; `None` where one of the two does not tell.
+    /// Number of records that the replica is behind the leader. `None` if either does not report its log end offset.
     pub behind_records: Option<i64>,
-    /// Bytes on disk that the leader has more than it.
+    /// Number of bytes on disk that the replica is behind the leader.
     pub behind_bytes: Option<i64>,
-    /// Why.
+    /// The reason.
     pub why: Why,
-    /// When it left the in-sync set, in milliseconds; `None` where the active controller's log cannot be read from here, or
-    /// does not reach back so far.
+    /// Time at which it left the ISR, in milliseconds. `None` if the active controller's log cannot be read from here
+    /// or does not go back that far.
     pub since_ms: Option<i64>,
-    /// Milliseconds since its broker was heard of, where it is gone and the quorum still remembers.
+    /// Milliseconds since its broker last fetched from the quorum, if the broker is down and the quorum still knows it.
     pub silent_ms: Option<i64>,
-    /// How much of the disk under it is used, in percent, where it is full.
+    /// Disk usage in percent, if the replica's disk is full.
     pub full_disk: Option<u8>,
 }
 
-/// Why a replica is not in sync.
+/// The reason why a replica is out of sync.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Why {
-    /// No broker of that id is registered.
+    /// No broker with this ID is registered.
     NotRegistered,
     /// The broker is registered, but sends no heartbeats, or is starting or stopping.
     Fenced,
-    /// The broker serves, but the disk of the replica is offline.
+    /// The broker is live, but the replica's log directory is offline.
     OfflineDir,
-    /// The broker serves and fetches, or should.
+    /// The broker is live and should be fetching.
     Lagging,
 }
 
-/// What the cluster says about its brokers.
+/// The state of the cluster's brokers.
 struct Brokers {
     live: BTreeSet<i32>,
     fenced: BTreeSet<i32>,
@@ -80,17 +80,17 @@ struct Brokers {
     quorum: Option<Quorum>,
 }
 
-/// Every replica that is not in sync, of some topics or of all.
+/// Returns every out-of-sync replica of the named topics, or of all topics.
 ///
 /// # Errors
-/// [`crate::OpsError`] when the cluster cannot be asked, or a topic that was named cannot be described.
+/// [`crate::OpsError`] if the cluster is unreachable or a named topic cannot be described.
 pub async fn out_of_sync(cluster: &Cluster, names: Option<&[String]>) -> Result<Vec<OutOfSync>> {
     let mut described: Vec<DescribedTopic> = Vec::new();
     for (name, topic) in topics::describe(cluster, names, PAGE).await? {
         match topic {
             Ok(topic) => described.push(topic),
             Err(refusal) if names.is_some() => return Err(refusal.about(format!("cannot describe {name}"))),
-            // Of all topics, one may be deleted while they are read.
+            // A topic may be deleted while all topics are described.
             Err(_) => {}
         }
     }
@@ -138,14 +138,14 @@ fn why(live: &BTreeSet<i32>, fenced: &BTreeSet<i32>, offline: &[i32], replica: i
 
 async fn brokers(cluster: &Cluster) -> Result<Brokers> {
     let live: BTreeSet<i32> = cluster.metadata(Topics::None).await?.brokers.into_keys().collect();
-    // Clusters older than 4.0 do not list fenced brokers, and some listeners do not answer for the quorum: what is
-    // out of sync is known without either.
+    // Clusters older than 4.0 do not list fenced brokers, and some listeners do not serve DescribeQuorum. Neither is
+    // needed to find out-of-sync replicas.
     let fenced = match cluster::nodes(cluster, Side::Brokers, true).await {
         Ok(nodes) => nodes.nodes.into_iter().filter(|node| node.fenced).map(|node| node.id).collect(),
         Err(_) => BTreeSet::new(),
     };
     let mut silent = BTreeMap::new();
-    // Without an active controller there is no answer.
+    // Without an active controller, there is no response.
     let quorum = timeout(PATIENCE, quorum::describe(cluster, Side::Brokers)).await.ok().and_then(Result::ok);
     if let Some(quorum) = &quorum
         && let Some(now) = quorum.leader().and_then(|leader| leader.last_fetch)
@@ -157,7 +157,7 @@ async fn brokers(cluster: &Cluster) -> Result<Brokers> {
     Ok(Brokers { live, fenced, silent, quorum })
 }
 
-/// Fills in how far each is behind: from the ends of the logs where both brokers tell, and from sizes on disk.
+/// Fills in how far each replica is behind, from log end offsets and from sizes on disk.
 async fn measure(cluster: &Cluster, live: &BTreeSet<i32>, found: &mut [OutOfSync]) {
     let involved: BTreeSet<i32> =
         found.iter().flat_map(|f| f.leader.into_iter().chain([f.replica])).filter(|id| live.contains(id)).collect();
@@ -197,7 +197,8 @@ fn size_of(dirs: &[LogDirDescription], topic: &str, partition: i32) -> Option<i6
     replicas.find(|r| !r.is_future && r.partition == partition && r.topic == topic).map(|r| r.size)
 }
 
-/// The ends of one broker's own replicas, leader or not; what it does not tell is left out.
+/// Returns the log end offsets of one broker's replicas, including followers. Omits those that the broker does not
+/// report.
 async fn log_ends(cluster: &Cluster, broker: i32, partitions: &BTreeSet<At>) -> BTreeMap<At, i64> {
     let mut by_topic: BTreeMap<&str, Vec<ListOffsetsPartition>> = BTreeMap::new();
     for (topic, partition) in partitions {
@@ -227,7 +228,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_reason_is_the_nearest_one() {
+    fn reports_the_most_specific_reason() {
         let (live, fenced) = (BTreeSet::from([1, 2]), BTreeSet::from([3]));
         assert_eq!(why(&live, &fenced, &[], 2), Why::Lagging);
         assert_eq!(why(&live, &fenced, &[2], 2), Why::OfflineDir);

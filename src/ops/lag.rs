@@ -1,4 +1,4 @@
-//! Lag that means something: records, seconds, rates, the time to drain, and a verdict with its reason.
+//! Consumer lag in records and seconds, with rates, the time to drain, and a verdict with its reason.
 
 mod commit_log;
 mod held;
@@ -28,13 +28,14 @@ use crate::groups::{self, DescribedGroup, ListedGroup, PartitionLag};
 use crate::transactions::HeldBack;
 use crate::{OpsError, Result};
 use logbus_client::{At, Cluster, Isolation, OffsetAt};
+use logbus_model::plural;
 use logbus_model::{SortRows as _, TimestampMs};
 
 pub use waiting::{Next, Unread, first_unread, since as waiting_since};
 
 /// A timestamp further ahead than this is not clock skew, and says nothing about how long its record has waited.
 const MAX_CLOCK_SKEW_MS: i64 = 10_000;
-/// How far back the rate of arrival is measured.
+/// Window over which the arrival rate is measured.
 const ARRIVAL_WINDOW: Duration = Duration::from_secs(60);
 
 /// A group's lag on one topic.
@@ -46,31 +47,31 @@ pub struct TopicLag {
     pub topic: String,
     /// The group's state.
     pub state: String,
-    /// Its members.
+    /// Number of members.
     pub members: usize,
-    /// Records not read yet, with those of partitions where nothing was ever committed; `None` when the lag of a
-    /// partition is unknown. [`TopicLag::min_unread`] gives a lower bound then.
+    /// Number of records not yet consumed, including partitions without a committed offset. `None` if the lag of a
+    /// partition is unknown. In that case, [`TopicLag::min_unread`] gives a lower bound.
     pub lag: Option<i64>,
-    /// How long the oldest record that was not read has been waiting, in milliseconds.
+    /// Age of the oldest unread record, in milliseconds.
     pub lag_ms: Option<i64>,
-    /// Records that were deleted before the group had read them.
+    /// Number of records that were deleted before the group read them.
     pub deleted_unread: i64,
-    /// Records that arrive a second, over the last minute.
+    /// Records produced per second, over the last minute.
     pub in_rate: Option<f64>,
-    /// Records read a second, over the sample, or over the latest commits if the sample is too short.
+    /// Records consumed per second, over the sample, or over the latest commits if the sample is too short.
     pub out_rate: Option<f64>,
-    /// Seconds until nothing waits, at these rates.
+    /// Seconds until the lag reaches zero at these rates.
     pub drains_in_s: Option<f64>,
-    /// What to think of it: the verdict on its worst partition.
+    /// The verdict on the worst partition.
     pub verdict: Verdict,
-    /// The partitions that the verdict is about, the one that is furthest behind first; none when it is about all.
+    /// The partitions that the verdict applies to, largest lag first. Empty if it applies to all.
     pub worst: Vec<i32>,
-    /// Each partition.
+    /// The lag and verdict of each partition.
     pub partitions: Vec<JudgedPartition>,
 }
 
 impl TopicLag {
-    /// The verdict, and which partitions it is about.
+    /// Describes the verdict and the partitions that it applies to.
     pub fn reason(&self) -> String {
         let places = match *self.worst {
             [] => None,
@@ -78,9 +79,9 @@ impl TopicLag {
             [first, ref more @ ..] => Some(format!("{}-{first} and {} more", self.topic, more.len())),
         };
         let mut text = match (&self.verdict, places) {
-            // Beside the rate at which it reads the others, "commits nothing" would be a contradiction.
-            (Verdict::Stalled, Some(places)) => format!("stalled: commits nothing in {places}"),
-            (Verdict::Stalled, None) if self.members == 0 => "stalled: commits the same offset".to_owned(),
+            // Name the partitions: a plain "no commits" would contradict the consume rate of the others.
+            (Verdict::Stalled, Some(places)) => format!("stalled: no commits for {places}"),
+            (Verdict::Stalled, None) if self.members == 0 => "stalled: keeps committing the same offset".to_owned(),
             (verdict, Some(places)) => format!("{verdict} ({places})"),
             (verdict, None) => verdict.to_string(),
         };
@@ -99,7 +100,7 @@ impl TopicLag {
             }
         }
         if self.deleted_unread > 0 {
-            text.push_str(&format!("; {} records were deleted unread", verdict::grouped(self.deleted_unread)));
+            text.push_str(&format!("; {} deleted unread", plural(verdict::grouped(self.deleted_unread), "record")));
         }
         text
     }
@@ -116,25 +117,25 @@ impl TopicLag {
         self.partitions.iter().filter(has_records).filter_map(|p| p.lag).sum()
     }
 
-    /// Whether the group stands past the end of a partition, so that its lag says little.
+    /// Returns whether a committed offset is past the log end offset, which makes the lag unreliable.
     pub fn is_past_end(&self) -> bool {
         self.partitions.iter().any(|p| matches!(p.verdict, Verdict::PastEnd { .. }))
     }
 }
 
-/// Where a group stands in a partition, and what to think of it.
+/// A group's position in one partition, with its verdict.
 #[derive(Clone, Debug, Serialize)]
 pub struct JudgedPartition {
-    /// Where it stands.
+    /// The offsets and the lag.
     #[serde(flatten)]
     pub standing: PartitionLag,
-    /// How long the oldest record that was not read has been waiting, in milliseconds.
+    /// Age of the oldest unread record, in milliseconds.
     pub lag_ms: Option<i64>,
-    /// When that record was written, in milliseconds since 1970: who shows the lag for longer lets it grow by this.
+    /// Timestamp of that record, in milliseconds since the Unix epoch. A live display uses it to keep the age current.
     pub waiting_since_ms: Option<i64>,
-    /// Records that were deleted before the group had read them.
+    /// Number of records that were deleted before the group read them.
     pub deleted_unread: i64,
-    /// What to think of it.
+    /// The verdict.
     pub verdict: Verdict,
 }
 
@@ -146,23 +147,24 @@ impl Deref for JudgedPartition {
     }
 }
 
-/// What is known of the lag of groups, and what is not.
+/// The measured lags, and the errors for those that could not be measured.
 #[derive(Clone, Debug, Default)]
 pub struct Lags {
-    /// A row a group and topic.
+    /// One row per group and topic.
     pub rows: Vec<TopicLag>,
-    /// What did not answer, `group billing` or `groups of broker 3`, and why.
+    /// Each failed subject, such as `group billing` or `groups of broker 3`, with its error.
     pub untold: Vec<(String, OpsError)>,
 }
 
-/// How long groups are watched at most while brokers are missing.
+/// Maximum sample duration while some brokers do not respond.
 const SAMPLE_IN_TROUBLE: Duration = Duration::from_secs(1);
 
-/// The lag of some groups, or of all consumer groups, a row a topic. Waits for `sample` to see how fast they read;
-/// zero leaves that out.
+/// Returns the lag of the given groups, or of all consumer groups, with one row per topic. Waits for `sample` to
+/// measure consume rates. A zero `sample` skips that.
 ///
 /// # Errors
-/// [`OpsError`] when the cluster cannot be asked. What one group, coordinator or partition does not tell hides no other.
+/// [`OpsError`] if the cluster is unreachable. A failure of one group, coordinator or partition does not hide the
+/// others.
 pub async fn lag(cluster: &Cluster, only: Option<&[String]>, sample: Duration) -> Result<Lags> {
     measure(cluster, only, sample, true).await
 }
@@ -201,7 +203,7 @@ async fn measure(cluster: &Cluster, only: Option<&[String]>, sample: Duration, w
     }
     let at = Instant::now();
     let before = groups::offsets_of(cluster, &groups).await?;
-    // Where brokers do not tell all, what is known is wanted now, and how fast somebody reads later.
+    // During an outage, a quick partial result matters more than consume rates.
     let tells_all = |offsets: &Result<Vec<PartitionLag>>| {
         offsets.as_ref().is_ok_and(|partitions| partitions.iter().all(|partition| partition.error.is_none()))
     };
@@ -252,21 +254,21 @@ fn subject(group: &str) -> String {
     format!("group {group}")
 }
 
-/// What the cluster says of partitions beside their ends.
+/// Partition data other than offsets, as of the end of the sample.
 struct Now<'a> {
-    /// By topic and partition, what a group reads next.
+    /// The group's first unread record, by partition.
     waiting: &'a BTreeMap<At, Unread>,
     /// The evidence for each of the group's partitions, in their order.
     activities: &'a [Activity],
-    /// By topic and partition, records that arrive a second.
+    /// Records produced per second, by partition.
     arrival: &'a BTreeMap<At, f64>,
-    /// Partitions in which a transaction is open.
+    /// Partitions with an open transaction.
     held: &'a BTreeMap<At, HeldBack>,
-    /// The time, in milliseconds.
+    /// The current time in milliseconds.
     time_ms: i64,
 }
 
-/// A group's lag on each topic; `old` is where it stood, and so many seconds ago.
+/// Returns a group's lag on each topic. `old` holds its earlier offsets and their age in seconds.
 fn by_topic(
     group: &DescribedGroup,
     partitions: &[PartitionLag],
@@ -274,7 +276,7 @@ fn by_topic(
     now: &Now<'_>,
 ) -> Vec<TopicLag> {
     let owned: BTreeSet<&At> = group.members.iter().flat_map(|member| &member.assignment).collect();
-    // While partitions are shared out, any member may get any.
+    // During a rebalance, any member may get any partition.
     let is_settled = group.state == "Stable";
     let is_plausible = |written: &i64| *written <= now.time_ms + MAX_CLOCK_SKEW_MS;
     let facts = |p: &PartitionLag| {
@@ -295,12 +297,12 @@ fn by_topic(
     let known: Vec<_> = partitions.iter().zip(now.activities).map(|(p, activity)| (p, facts(p), activity)).collect();
     let mut readers: BTreeMap<Option<usize>, Reader> = BTreeMap::new();
     known.iter().for_each(|(p, facts, activity)| readers.entry(p.member).or_default().add_with(facts, activity));
-    // Rows come by topic and partition.
+    // Rows are sorted by topic and partition.
     let topics = known.chunk_by(|(a, ..), (b, ..)| a.topic == b.topic);
     topics.map(|topic| row(group, topic, &readers, old.is_some(), now)).collect()
 }
 
-/// For how long a record that was written at `since` has been waiting.
+/// Returns the age at `now` of a record with the timestamp `since`.
 pub fn lag_ms(since: i64, now: i64) -> i64 {
     (now - since).max(0)
 }
@@ -347,7 +349,7 @@ fn row(
         deleted_unread: partitions.iter().map(|p| p.deleted_unread).sum(),
         in_rate: in_rate.filter(|_| is_complete),
         out_rate: (is_sampled && is_complete).then_some(out_rate),
-        // It is done when its last partition is.
+        // The topic is drained when its last partition is.
         drains_in_s: drains.into_iter().flatten().reduce(f64::max).filter(|_| verdict.is_ok()),
         verdict,
         worst,
@@ -355,14 +357,14 @@ fn row(
     }
 }
 
-/// The row of the same partition at another look.
+/// Finds the same partition in another sorted sample.
 fn find<'a>(rows: &'a [PartitionLag], wanted: &PartitionLag) -> Option<&'a PartitionLag> {
     let at = rows.binary_search_by(|row| (&row.topic, row.partition).cmp(&(&wanted.topic, wanted.partition)));
     at.ok().map(|at| &rows[at])
 }
 
-/// What to think of a topic: a group is as well as the worst of its partitions. The second is which these are, the one
-/// with the largest lag first; none where all are alike.
+/// Returns the worst verdict among a topic's partitions, and the partitions that have it, largest lag first. The list
+/// is empty if the verdict applies to all.
 fn worst(partitions: &[JudgedPartition]) -> (Verdict, Vec<i32>) {
     let severity = partitions.iter().map(|p| p.verdict.severity()).max().unwrap_or(0);
     let mut alike: Vec<&JudgedPartition> = partitions.iter().filter(|p| p.verdict.severity() == severity).collect();
@@ -374,7 +376,7 @@ fn worst(partitions: &[JudgedPartition]) -> (Verdict, Vec<i32>) {
     (verdict, alike.iter().map(|p| p.partition).collect())
 }
 
-/// Records that arrived a second in each partition over the last minute: the log's own times tell it without waiting.
+/// Returns each partition's arrival rate over the last minute. It comes from record timestamps, so it needs no sample.
 async fn arrival(cluster: &Cluster, rows: &[&PartitionLag]) -> BTreeMap<At, f64> {
     let since = TimestampMs::now() + -(ARRIVAL_WINDOW.as_millis() as i64);
     let wanted = rows.iter().map(|row| ((row.topic.clone(), row.partition), OffsetAt::Time(since)));

@@ -1,4 +1,4 @@
-//! Log directories of brokers: their disks, the replicas in them, and how far each is behind.
+//! Describes the log directories of brokers: disk space, replicas and offset lag.
 
 use std::collections::BTreeMap;
 
@@ -15,48 +15,48 @@ use logbus_wire::messages::describe_log_dirs::DescribeLogDirsRequest;
 pub struct LogDirDescription {
     /// Its path on the broker.
     pub path: String,
-    /// NONE, or why it is offline.
+    /// `NONE`, or the reason why the directory is offline.
     #[serde(serialize_with = "by_name")]
     pub error: ErrorCode,
-    /// Size of the disk; `None` when the broker does not say.
+    /// Size of the disk in bytes, if reported.
     pub total_bytes: Option<i64>,
-    /// Free bytes of the disk.
+    /// Free space on the disk in bytes, if reported.
     pub usable_bytes: Option<i64>,
-    /// In the order of the answer.
+    /// The replicas, in response order.
     pub replicas: Vec<Replica>,
 }
 
-/// From so many percent on a full disk may be why replicas on it fall behind.
+/// Disk usage in percent from which a full disk may be the reason why replicas fall behind.
 pub const FULL_PERCENT: u8 = 95;
 
 impl LogDirDescription {
-    /// How much of its disk is used, in percent; `None` when the broker does not say.
+    /// Returns the disk usage in percent, if reported.
     pub fn used_percent(&self) -> Option<f64> {
         let (total, free) = (self.total_bytes?, self.usable_bytes?);
         (total > 0).then(|| (total - free) as f64 / total as f64 * 100.0)
     }
 }
 
-/// The fullest disk under these directories, in whole percent, where it is full.
+/// Returns the highest disk usage of these directories in whole percent, if it is at least [`FULL_PERCENT`].
 pub fn full_disk<'a>(dirs: impl IntoIterator<Item = &'a LogDirDescription>) -> Option<u8> {
     let fullest = dirs.into_iter().filter_map(LogDirDescription::used_percent).max_by(f64::total_cmp)?;
     Some(fullest as u8).filter(|percent| *percent >= FULL_PERCENT)
 }
 
-/// A replica on a disk.
+/// A replica in a log directory.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct Replica {
     /// The topic.
     pub topic: String,
     /// The partition.
     pub partition: i32,
-    /// Bytes of its segments.
+    /// Size of its segments in bytes.
     pub size: i64,
-    /// Records between its end and the high watermark, or the end of the current replica for a future one.
+    /// Distance from its log end offset to the high watermark, or for a future replica to the end of the current one.
     pub offset_lag: i64,
-    /// Whether it is a copy that shall take the place of the replica in another directory of the same broker.
+    /// Whether it is a future replica, which will replace the replica in another directory of the same broker.
     pub is_future: bool,
-    /// Whether the broker says that it cannot compact it; only logbus does.
+    /// Whether the log cleaner cannot compact it. Only logbus brokers report this.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub is_uncleanable: bool,
 }
@@ -65,10 +65,10 @@ fn by_name<S: serde::Serializer>(code: &ErrorCode, out: S) -> std::result::Resul
     out.serialize_str(code.name())
 }
 
-/// The directories of one broker, or why it does not tell.
+/// The log directories of one broker, or the error from describing them.
 pub type Directories = Result<Vec<LogDirDescription>, ClientError>;
 
-/// Asks brokers for their directories, each with its own answer.
+/// Describes the log directories of `brokers`, with a result for each broker.
 pub async fn describe(cluster: &Cluster, brokers: &[i32]) -> BTreeMap<i32, Directories> {
     let mut asked = JoinSet::new();
     for &id in brokers {

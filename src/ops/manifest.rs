@@ -1,8 +1,7 @@
-//! What a file says that a cluster shall have: topics, settings, quotas, users and ACLs; how it differs from what is
-//! there, and the steps from one to the other.
+//! Manifests: files that declare a cluster's topics, configs, quotas, users and ACLs.
 //!
-//! `state` reads a cluster into the same form as a file, `diff` compares the two without I/O, `carry_out` takes the
-//! steps. Nothing that is not in the file is touched, unless pruning is asked for.
+//! `state` reads a cluster into the form of a manifest, `diff` compares the two without I/O, and `apply` makes the
+//! changes. Resources that are not in the manifest are left alone unless pruning is enabled.
 
 mod acls;
 mod carry_out;

@@ -1,4 +1,4 @@
-//! The metrics of a broker, from `/metrics` of its admin daemon: Prometheus' text, read back into names and numbers.
+//! Fetches and parses the Prometheus metrics at the admin daemon's `/metrics` route.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -11,10 +11,10 @@ use tokio::net::TcpStream;
 use logbus_client::Properties;
 use logbus_client::security::{Sasl, Tls};
 
-/// No page is larger: an address that is something else must not fill the memory.
+/// Maximum response size, so that a wrong address cannot exhaust memory.
 const LIMIT: u64 = 256 << 20;
 
-/// Metrics of one name.
+/// A metric family.
 #[derive(Clone, Debug, Default, PartialEq, Serialize)]
 pub struct Family {
     /// The name.
@@ -22,20 +22,20 @@ pub struct Family {
     /// `counter`, `gauge`, …
     #[serde(rename = "type")]
     pub kind: String,
-    /// What it counts.
+    /// The help text.
     pub help: String,
-    /// A number for each set of labels.
+    /// One sample for each set of labels.
     pub samples: Vec<Sample>,
 }
 
-/// A number.
+/// One sample of a metric.
 #[derive(Clone, Debug, PartialEq, Serialize)]
 pub struct Sample {
-    /// The name; of a histogram, with what it ends in.
+    /// The name, including the suffix of a histogram series.
     pub name: String,
-    /// What it is about.
+    /// The labels.
     pub labels: BTreeMap<String, String>,
-    /// The number.
+    /// The value.
     pub value: f64,
 }
 
@@ -49,52 +49,53 @@ impl fmt::Display for Sample {
     }
 }
 
-/// Why there are no metrics.
+/// An error from fetching metrics.
 #[derive(Debug, thiserror::Error)]
 pub enum MetricsError {
-    /// The address is no `http://HOST:PORT`, nor one with `https`.
-    #[error("`{0}` is no address of an admin daemon")]
+    /// The address is not `http://HOST:PORT` or `https://HOST:PORT`.
+    #[error("`{0}` is not a valid admin daemon address")]
     Address(String),
-    /// Nobody is there.
+    /// The connection failed.
     #[error("cannot reach {address}: {source}")]
     Unreachable {
-        /// Where.
+        /// The daemon's address.
         address: String,
-        /// What the system says.
+        /// The I/O error.
         source: std::io::Error,
     },
-    /// The settings for the login, or the certificate that the daemon shows, are of no use.
-    #[error("cannot ask {address} over HTTPS or with a login: {why}")]
+    /// The authentication settings or the daemon's certificate are invalid.
+    #[error("cannot set up HTTPS or authentication for {address}: {why}")]
     Security {
-        /// Where.
+        /// The daemon's address.
         address: String,
-        /// What is wrong.
+        /// The cause.
         why: String,
     },
-    /// It does not answer in time.
-    #[error("no answer from {0} in time")]
+    /// The request timed out.
+    #[error("request to {0} timed out")]
     Late(String),
-    /// It answers with something else.
-    #[error("{address} answers {status:?} to GET /metrics")]
+    /// The response status is not 200.
+    #[error("{address} responded to GET /metrics with {status:?}")]
     Refused {
-        /// Where.
+        /// The daemon's address.
         address: String,
-        /// The first line of the answer.
+        /// The status line.
         status: String,
     },
-    /// The text is none of Prometheus'.
-    #[error("what {address} answers are no metrics: line {line}, {text:?}")]
+    /// The body is not in the Prometheus text format.
+    #[error("the response from {address} is not in the Prometheus text format: line {line}, {text:?}")]
     Strange {
-        /// Where.
+        /// The daemon's address.
         address: String,
-        /// The number of the line.
+        /// The line number.
         line: usize,
         /// The line.
         text: String,
     },
 }
 
-/// Asks an admin daemon, `http://127.0.0.1:8082`. The settings are those of a client: whom to trust, and who asks.
+/// Fetches the metrics of an admin daemon such as `http://127.0.0.1:8082`. `settings` holds a client's TLS and SASL
+/// config.
 pub async fn get(admin: &str, settings: &Properties, timeout: Duration) -> Result<Vec<Family>, MetricsError> {
     let (place, is_secure) = match admin.strip_prefix("https://") {
         Some(place) => (place, true),
@@ -139,7 +140,7 @@ async fn ask(place: &str, is_secure: bool, settings: &Properties) -> Result<Vec<
     }
 }
 
-/// One request, in the oldest form that there is: the answer ends with the connection.
+/// Sends one HTTP/1.0 request, so that the response ends when the connection closes.
 async fn exchange(
     mut stream: impl AsyncRead + AsyncWrite + Unpin,
     place: &str,
@@ -153,7 +154,7 @@ async fn exchange(
     Ok(answer)
 }
 
-/// Reads Prometheus' text; an error names the line.
+/// Parses the Prometheus text format. An error holds the line number and the line.
 fn parse(text: &str) -> Result<Vec<Family>, (usize, String)> {
     let mut families: BTreeMap<String, Family> = BTreeMap::new();
     let family = |name: &str| Family { name: name.to_owned(), ..Family::default() };
@@ -178,7 +179,7 @@ fn parse(text: &str) -> Result<Vec<Family>, (usize, String)> {
     Ok(families.into_values().collect())
 }
 
-/// `name{label="value",…} number`, perhaps with a time behind it.
+/// Parses `name{label="value",…} number`, with an optional timestamp.
 fn sample(line: &str) -> Option<Sample> {
     let end = line.find(['{', ' '])?;
     let (name, rest) = line.split_at(end);
@@ -222,7 +223,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn prometheus_text_is_read() {
+    fn parses_prometheus_text() {
         let text = "# HELP up Whether\n# TYPE up gauge\nup 1\n\n# TYPE took histogram\ntook_bucket{le=\"+Inf\",a=\"x \\\"y\\\"\"} 3\ntook_sum 4.5\n";
         let families = parse(text).unwrap();
         assert_eq!(families.len(), 2);
@@ -233,7 +234,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_metric_is_named() {
+    fn reports_the_first_invalid_line() {
         assert_eq!(parse("<html>\n").unwrap_err(), (1, "<html>".to_owned()));
         assert!(parse("a{b=\"c} 1").is_err() && parse("a x").is_err());
     }

@@ -1,31 +1,32 @@
-//! The ends of partitions, and offsets by time.
+//! Looks up log start offsets, log end offsets and offsets by timestamp.
 
 use serde::Serialize;
 
 use crate::Result;
 use logbus_client::{At, ClientError, Cluster, Isolation, OffsetAt, Topics};
 use logbus_model::ErrorCode;
+use logbus_model::plural;
 
-/// An offset that was looked up.
+/// The result of an offset lookup.
 #[derive(Clone, Debug, Serialize)]
 pub struct LookedUp {
     /// The topic.
     pub topic: String,
     /// The partition.
     pub partition: i32,
-    /// The offset; `None` when no record is at or after the time, or the partition did not answer.
+    /// The offset. `None` if no record is at or after the timestamp, or if the lookup failed.
     pub offset: Option<i64>,
     /// Timestamp of that record.
     pub timestamp_ms: Option<i64>,
-    /// Why there is no answer.
+    /// The error, if the lookup failed.
     #[serde(skip)]
     pub error: Option<ErrorCode>,
 }
 
-/// Looks up one kind of offset in the partitions of some topics, or of all.
+/// Looks up one kind of offset in the partitions of the given topics, or of all topics.
 ///
 /// # Errors
-/// [`crate::OpsError`] when the cluster cannot be asked or a topic is not there.
+/// [`crate::OpsError`] if the cluster is unreachable or a topic does not exist.
 pub async fn get(
     cluster: &Cluster,
     topics: &[String],
@@ -43,11 +44,11 @@ pub async fn get(
     for name in names {
         let topic = cluster.topic(&name, false).await?;
         let known = topic.partitions.len() as i32;
-        // Asked for by name, a partition that is not there is a mistake; of all topics those that have it are meant.
+        // A missing partition is an error for a named topic. Without topic names, topics that lack it are skipped.
         if let Some(p) =
             partitions.filter(|_| !topics.is_empty()).into_iter().flatten().find(|p| !(0..known).contains(p))
         {
-            let text = format!("there is no partition {p}: it has {known}");
+            let text = format!("partition {p} does not exist: the topic has {}", plural(known, "partition"));
             return Err(ClientError::refused(name, ErrorCode::UnknownTopicOrPartition, Some(text)).into());
         }
         let wanted = topic.partitions.iter().map(|p| p.index).filter(|p| partitions.is_none_or(|w| w.contains(p)));
@@ -56,7 +57,7 @@ pub async fn get(
     look_up(cluster, &all, at, isolation).await
 }
 
-/// The partitions of all topics that `wanted` takes.
+/// Returns the partitions of all topics that match `wanted`.
 pub async fn partitions(
     cluster: &Cluster,
     include_internal: bool,
@@ -71,7 +72,7 @@ pub async fn partitions(
     Ok(all.filter(|(topic, partition)| wanted(topic, *partition)).collect())
 }
 
-/// Looks up one kind of offset in these partitions, and answers in their order.
+/// Looks up one kind of offset in the given partitions, and returns the results in the same order.
 pub async fn look_up(cluster: &Cluster, all: &[At], at: OffsetAt, isolation: Isolation) -> Result<Vec<LookedUp>> {
     let mut found = cluster.list_offsets(all.iter().cloned().map(|p| (p, at)).collect::<Vec<_>>(), isolation).await?;
     let row =

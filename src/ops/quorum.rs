@@ -1,4 +1,4 @@
-//! The quorum of the metadata log: who leads, who follows how closely, and who has a vote.
+//! The metadata quorum: its leader, its voters and observers, and their lag.
 
 mod leaderless;
 mod voters;
@@ -14,25 +14,25 @@ use logbus_client::{ClientError, Cluster, Target, who_leads};
 use logbus_model::{ErrorCode, Uuid, address, uuid_as_text};
 use logbus_wire::messages::describe_quorum::{DescribeQuorumResponse, ReplicaState};
 
-/// The topic that the quorum keeps.
+/// The topic of the metadata log.
 pub(super) const METADATA_TOPIC: &str = "__cluster_metadata";
 
-/// The quorum as its leader sees it.
+/// The quorum as its leader reports it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Quorum {
     /// The cluster's id.
     pub cluster_id: String,
-    /// The active controller; -1 when there is none.
+    /// The active controller, or -1 if there is none.
     pub leader_id: i32,
-    /// Its term.
+    /// The leader epoch.
     pub leader_epoch: i32,
-    /// What a majority has: the end of what counts as decided.
+    /// The high watermark: the end of the log that a majority has replicated.
     pub high_watermark: i64,
-    /// Replicas with a vote.
+    /// The voters.
     pub voters: Vec<Replica>,
-    /// Replicas without one: brokers, and controllers that were not added yet.
+    /// The observers: brokers, and controllers that have not been added as voters.
     pub observers: Vec<Replica>,
-    /// Where voters listen, where the cluster tells (KIP-853).
+    /// The voters' endpoints, if the cluster reports them (KIP-853).
     pub nodes: Vec<QuorumNode>,
 }
 
@@ -41,14 +41,14 @@ pub struct Quorum {
 pub struct Replica {
     /// `node.id`.
     pub id: i32,
-    /// The id of its metadata directory; zero when the cluster does not say.
+    /// The ID of its metadata directory, or zero if not reported.
     #[serde(with = "uuid_as_text")]
     pub directory_id: Uuid,
-    /// The first offset that it has not.
+    /// Its log end offset.
     pub log_end_offset: i64,
-    /// When it fetched last, in milliseconds since 1970, by the leader's clock.
+    /// Time of its last fetch, in milliseconds since the Unix epoch on the leader's clock.
     pub last_fetch: Option<i64>,
-    /// When it had last all that the leader had.
+    /// Time at which it was last caught up with the leader.
     pub last_caught_up: Option<i64>,
 }
 
@@ -84,7 +84,7 @@ impl Quorum {
         });
         let nodes = nodes.collect();
         let partition = answer.topics.into_iter().flat_map(|topic| topic.partitions).next().ok_or_else(|| {
-            let message = Some("the answer has no partition of the metadata log".to_owned());
+            let message = Some("the response does not contain the metadata partition".to_owned());
             ClientError::refused(about(), ErrorCode::UnknownServerError, message)
         })?;
         ClientError::check(partition.error_code, partition.error_message.as_deref(), about)?;
@@ -99,27 +99,27 @@ impl Quorum {
         })
     }
 
-    /// Whether a controller is active.
+    /// Returns whether there is an active controller.
     pub const fn is_led(&self) -> bool {
         self.leader_id >= 0
     }
 
-    /// The leader's own row.
+    /// Returns the leader's replica.
     pub fn leader(&self) -> Option<&Replica> {
         self.voters.iter().find(|replica| replica.id == self.leader_id)
     }
 
-    /// Records that a replica is behind the leader.
+    /// Returns the number of records that a replica is behind the leader.
     pub fn lag(&self, replica: &Replica) -> i64 {
         self.leader().map_or(0, |leader| leader.log_end_offset - replica.log_end_offset)
     }
 
-    /// How many voters a majority is.
+    /// Returns the number of voters that form a majority.
     pub fn majority(&self) -> usize {
         self.voters.len() / 2 + 1
     }
 
-    /// Whether a voter fetched within `window` milliseconds of the leader's last word, and so counts as alive.
+    /// Returns whether a voter is alive: it fetched within `window` milliseconds of the leader's latest timestamp.
     pub fn is_current(&self, voter: &Replica, window: i64) -> bool {
         let leader = self.leader().and_then(|leader| leader.last_fetch);
         voter.id == self.leader_id
@@ -130,7 +130,7 @@ impl Quorum {
 /// Describes the quorum.
 ///
 /// # Errors
-/// [`crate::OpsError`] when the cluster cannot be asked, or has no such quorum.
+/// [`crate::OpsError`] if the cluster is unreachable or does not use KRaft.
 pub async fn describe(cluster: &Cluster, side: Side) -> Result<Quorum> {
     let cluster = cluster::administrator(cluster, side).await?;
     let cluster_id = cluster::nodes(&cluster, side, false).await?.cluster_id;

@@ -1,4 +1,4 @@
-//! Quotas of users, clients and addresses (KIP-546): reading them, changing some.
+//! Describes and alters the quotas of users, clients and IP addresses (KIP-546).
 
 use serde::Serialize;
 
@@ -10,23 +10,23 @@ use logbus_wire::messages::alter_client_quotas::{
 };
 use logbus_wire::messages::describe_client_quotas::{ComponentData, DescribeClientQuotasRequest};
 
-/// What a quota counts by (`ClientQuotaEntity`).
+/// A quota entity type (`ClientQuotaEntity`).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum EntityType {
-    /// The name that a client proved.
+    /// The authenticated user name.
     User,
     /// `client.id`.
     ClientId,
-    /// Where a connection comes from.
+    /// The client's IP address.
     Ip,
 }
 
 impl EntityType {
-    /// All of them.
+    /// All entity types.
     pub const ALL: [EntityType; 3] = [EntityType::User, EntityType::ClientId, EntityType::Ip];
 
-    /// Its name on the wire.
+    /// Returns the name used in the protocol.
     pub const fn name(self) -> &'static str {
         match self {
             EntityType::User => "user",
@@ -36,46 +36,46 @@ impl EntityType {
     }
 }
 
-/// One part of who a quota is for.
+/// One component of a quota entity.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 pub struct Part {
-    /// What kind of name.
+    /// The entity type.
     #[serde(rename = "type")]
     pub kind: EntityType,
-    /// The name; `None` for everybody who has no quota of the name's own.
+    /// The name, or `None` for the default, which applies to all names without their own quota.
     pub name: Option<String>,
 }
 
-/// Quotas and who they are for.
+/// The quotas of one entity.
 #[derive(Clone, Debug, PartialEq, Serialize)]
 pub struct Quotas {
-    /// One part, or a user and a client id.
+    /// One component, or a user and a client ID.
     pub entity: Vec<Part>,
-    /// Names and values, in the order of the answer.
+    /// The quotas, in response order.
     pub values: Vec<Quota>,
 }
 
-/// A limit.
+/// One quota.
 #[derive(Clone, Debug, PartialEq, Serialize)]
 pub struct Quota {
-    /// `producer_byte_rate` and the like.
+    /// The key, such as `producer_byte_rate`.
     pub name: String,
-    /// Its value.
+    /// The limit.
     pub value: f64,
 }
 
-/// Which names of a kind are asked for.
+/// A filter on the names of one entity type.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Filter {
-    /// This one.
+    /// Matches this name.
     Named(String),
-    /// The default.
+    /// Matches the default.
     Default,
-    /// Every one, the default too.
+    /// Matches every name and the default.
     Any,
 }
 
-/// Reads quotas: of entities that have exactly the parts of `filters` when `exact`, of those that have them at least otherwise.
+/// Describes the quotas of the entities that match `filters`. With `exact`, they must have no other components.
 pub async fn describe(cluster: &Cluster, filters: &[(EntityType, Filter)], exact: bool) -> Result<Vec<Quotas>> {
     let component = |(kind, filter): &(EntityType, Filter)| ComponentData {
         entity_type: kind.name().to_owned(),
@@ -105,7 +105,8 @@ pub async fn describe(cluster: &Cluster, filters: &[(EntityType, Filter)], exact
     Ok(quotas.collect())
 }
 
-/// Changes quotas of one entity; `None` takes one away. With `validate_only` only asks whether it could be done.
+/// Alters the quotas of one entity. A value of `None` removes the quota. With `validate_only`, only validates the
+/// changes.
 pub async fn alter(
     cluster: &Cluster,
     entity: &[Part],

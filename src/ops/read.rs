@@ -1,4 +1,4 @@
-//! Reading a few records of a partition, from any place.
+//! Reads a bounded number of records from any position in a partition.
 
 use std::time::{Duration, Instant};
 
@@ -6,10 +6,10 @@ use crate::{Result, times};
 use logbus_client::{At, ClientError, Cluster, Consumer, ConsumerConfig, Isolation, OffsetAt, StartAt};
 use logbus_model::{ErrorCode, TimestampMs};
 
-/// Reads where to begin: `earliest`, `latest`, an offset, `-N` for the last N records, or a time.
+/// Parses a start position: `earliest`, `latest`, an offset, `-N` for the last N records, or a time.
 ///
 /// # Errors
-/// What a time looks like.
+/// A message that lists the accepted time formats.
 pub fn parse_start(text: &str, now_ms: i64) -> Result<StartAt, String> {
     Ok(match text {
         "earliest" | "beginning" | "start" => StartAt::Earliest,
@@ -27,7 +27,7 @@ pub fn parse_start(text: &str, now_ms: i64) -> Result<StartAt, String> {
 pub struct ReadRecord {
     /// Its offset.
     pub offset: i64,
-    /// Its time, in milliseconds since 1970.
+    /// Its timestamp, in milliseconds since the Unix epoch.
     pub timestamp_ms: i64,
     /// The key.
     pub key: Option<Vec<u8>>,
@@ -37,32 +37,32 @@ pub struct ReadRecord {
     pub headers: Vec<(Vec<u8>, Option<Vec<u8>>)>,
 }
 
-/// How much is read at most.
+/// Limits for one read.
 #[derive(Clone, Copy, Debug)]
 pub struct Bounds {
-    /// Records.
+    /// Maximum number of records.
     pub records: usize,
-    /// Bytes of keys and values; one record may be larger.
+    /// Maximum size of keys and values in bytes. The last record may exceed it.
     pub bytes: usize,
-    /// The longest wait.
+    /// Maximum time to wait.
     pub time: Duration,
 }
 
-/// What was read.
+/// The result of a read.
 #[derive(Clone, Debug, Default)]
 pub struct Read {
     /// The records, in order.
     pub records: Vec<ReadRecord>,
-    /// The offset to go on from.
+    /// The offset to continue from.
     pub next: i64,
-    /// Where the partition ended when this began.
+    /// The log end offset when the read started.
     pub end: i64,
 }
 
-/// Reads records that are there already; it does not wait for others.
+/// Reads existing records, without waiting for new ones.
 ///
 /// # Errors
-/// [`crate::OpsError`] when the partition is not there or its leader cannot be asked, or there is no such offset.
+/// [`crate::OpsError`] if the partition does not exist, its leader is unreachable, or the offset is out of range.
 pub async fn read(cluster: &Cluster, at: &At, from: StartAt, bounds: Bounds) -> Result<Read> {
     let about = || format!("cannot read {}-{}", at.0, at.1);
     let isolation = Isolation::ReadUncommitted;
@@ -72,7 +72,7 @@ pub async fn read(cluster: &Cluster, at: &At, from: StartAt, bounds: Bounds) -> 
     if let StartAt::Offset(offset) = from
         && offset > end
     {
-        let text = format!("there is no offset {offset} yet: it ends at {end}");
+        let text = format!("offset {offset} does not exist yet: the log end offset is {end}");
         return Err(ClientError::refused(about(), ErrorCode::OffsetOutOfRange, Some(text)).into());
     }
     let config = ConsumerConfig { reset: None, auto_commit: None, isolation, ..ConsumerConfig::default() };
@@ -114,7 +114,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_place_is_a_word_an_offset_a_distance_from_the_end_or_a_time() {
+    fn parses_keywords_offsets_relative_offsets_and_times() {
         let now = 1_795_313_647_000;
         for (text, at) in [
             ("earliest", StartAt::Earliest),

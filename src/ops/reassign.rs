@@ -1,10 +1,10 @@
-//! Moving replicas between brokers: a plan that moves as little as can be, and the way from a plan to its end.
+//! Partition reassignment: plans that copy as little data as possible, and their execution.
 //!
-//! [`plan`], [`balance`] and [`leaders`] are pure: a [`Layout`] goes in, a [`Plan`] comes out. [`file`] reads and writes plans in the
-//! JSON of Kafka's own tool, so that either tool can take the other's. [`requests`] speaks to the cluster, [`throttle`]
-//! sets and clears the limits exactly where Kafka's tool sets them, [`prior_throttles`] remembers those that stood before,
-//! [`progress`] counts bytes, and [`apply`] is a move
-//! from beginning to end: undo file, throttle, request, wait, clear.
+//! [`plan`], [`balance`] and [`leaders`] are pure functions from a [`Layout`] to a [`Plan`]. [`file`] reads and writes
+//! plans in the JSON format of Kafka's tool, so the two tools can exchange them. [`requests`] talks to the cluster.
+//! [`throttle`] sets and clears the same configs as Kafka's tool, and [`prior_throttles`] remembers their earlier
+//! values. [`progress`] counts bytes. [`apply`] runs a whole reassignment: write the undo file, throttle, start, wait,
+//! remove the throttle.
 
 pub mod apply;
 pub mod balance;
@@ -22,7 +22,7 @@ pub use plan::{Move, Plan, PlanError};
 
 use logbus_client::At;
 
-/// `topic-partition`, as Kafka names one.
+/// Formats a partition as `topic-partition`.
 pub fn name(at: &At) -> String {
     format!("{}-{}", at.0, at.1)
 }

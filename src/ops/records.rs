@@ -1,4 +1,4 @@
-//! Taking old records out of partitions (KIP-107).
+//! Deletes old records from partitions (KIP-107).
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -9,15 +9,15 @@ use logbus_client::{At, ClientError, Cluster, Isolation, OffsetAt, Target, Topic
 use logbus_model::{ErrorCode, TimestampMs};
 use logbus_wire::messages::delete_records::{DeleteRecordsPartition, DeleteRecordsRequest, DeleteRecordsTopic};
 
-/// What became of one partition: its first offset now, or why it kept its records.
+/// The result for one partition: its new log start offset, or an error.
 pub type Deleted = Result<i64, ErrorCode>;
 
-/// Deletes the records before an offset of each partition.
+/// Deletes the records before the given offset in each partition.
 pub async fn delete(cluster: &Cluster, before: &BTreeMap<At, i64>) -> Result<BTreeMap<At, Deleted>> {
     let names: Vec<String> =
         before.keys().map(|(topic, _)| topic.clone()).collect::<BTreeSet<_>>().into_iter().collect();
     let mut found: BTreeMap<At, Deleted> = BTreeMap::new();
-    // Leaders move: partitions whose leader was elsewhere are tried again with a fresh look, twice.
+    // Leaders may change, so retry twice with fresh metadata.
     let mut open: Vec<(At, i64)> = before.iter().map(|(at, offset)| (at.clone(), *offset)).collect();
     for last in [false, false, true] {
         let metadata = cluster.metadata(Topics::Named(&names)).await?;
@@ -45,7 +45,7 @@ pub async fn delete(cluster: &Cluster, before: &BTreeMap<At, i64>) -> Result<BTr
     Ok(found)
 }
 
-/// Asks one leader; gives back what it does not lead.
+/// Sends the request to one leader. Returns the partitions to retry.
 async fn ask(
     cluster: &Cluster,
     leader: i32,
@@ -81,31 +81,31 @@ async fn ask(
     Ok(again)
 }
 
-/// Up to where a topic is trimmed.
+/// The position up to which a topic is trimmed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum TrimTo {
     /// The first offset to keep.
     Offset(i64),
-    /// The time of the first record to keep.
+    /// The timestamp of the first record to keep.
     Time(TimestampMs),
-    /// The end as it is now.
+    /// The current log end offset.
     End,
 }
 
-/// A partition before and after.
+/// The offsets of a partition before and after a trim.
 #[derive(Clone, Debug, Serialize)]
 pub struct Trim {
     /// The topic.
     pub topic: String,
     /// The partition.
     pub partition: i32,
-    /// Its first offset.
+    /// The log start offset before the trim.
     pub start: i64,
-    /// Its end.
+    /// The log end offset.
     pub end: i64,
-    /// Its first offset afterwards.
+    /// The log start offset after the trim.
     pub to: i64,
-    /// Why it could not be done.
+    /// The error, if the trim failed.
     #[serde(skip_serializing_if = "Option::is_none", serialize_with = "code_name")]
     pub error: Option<ErrorCode>,
 }
@@ -115,17 +115,17 @@ fn code_name<S: serde::Serializer>(code: &Option<ErrorCode>, out: S) -> std::res
 }
 
 impl Trim {
-    /// How many offsets go away.
+    /// Returns the number of offsets that are deleted.
     pub fn records(&self) -> i64 {
         (self.to - self.start).max(0)
     }
 }
 
-/// Finds out what trimming would delete.
+/// Determines what a trim would delete.
 ///
 /// # Errors
-/// [`crate::OpsError`] when the cluster cannot be asked, the topic or a partition is not there, or an offset lies
-/// beyond a partition's end.
+/// [`crate::OpsError`] if the cluster is unreachable, the topic or a partition does not exist, or the offset is past
+/// the log end offset.
 pub async fn plan(cluster: &Cluster, topic: &str, partitions: Option<&[i32]>, to: TrimTo) -> Result<Vec<Trim>> {
     let topics = [topic.to_owned()];
     let isolation = Isolation::ReadUncommitted;
@@ -145,13 +145,11 @@ pub async fn plan(cluster: &Cluster, topic: &str, partitions: Option<&[i32]>, to
         let (first, last) = (offset(start)?, offset(end)?);
         let target = match to {
             TrimTo::Offset(offset) if offset > last => {
-                return Err(OpsError::Invalid(format!(
-                    "{name} ends at {last}: there is no offset {offset} to begin with"
-                )));
+                return Err(OpsError::Invalid(format!("offset {offset} is past the log end offset {last} of {name}")));
             }
             TrimTo::Offset(offset) => offset,
             TrimTo::End => last,
-            // No record that late: all there are are older.
+            // If no record is at or after that time, all records are older.
             TrimTo::Time(_) => {
                 let found = targets.as_ref().and_then(|rows| rows.get(row));
                 if let Some(code) = found.and_then(|found| found.error) {
@@ -166,7 +164,7 @@ pub async fn plan(cluster: &Cluster, topic: &str, partitions: Option<&[i32]>, to
     Ok(plan)
 }
 
-/// Carries out a plan, and says of each partition where it begins now.
+/// Applies a plan, and returns it with each partition's new log start offset.
 pub async fn trim(cluster: &Cluster, mut plan: Vec<Trim>) -> Result<Vec<Trim>> {
     let changed = plan.iter().filter(|t| t.records() > 0);
     let before: BTreeMap<At, i64> = changed.map(|t| ((t.topic.clone(), t.partition), t.to)).collect();

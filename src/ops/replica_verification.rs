@@ -1,5 +1,5 @@
-//! Whether the replicas of partitions hold the same batches: each is fetched from every broker that has it, and their
-//! offsets and checksums are compared up to what is committed.
+//! Verifies that replicas hold the same batches. Fetches each partition from all its replicas, and compares offsets and
+//! checksums up to the high watermark.
 
 use std::collections::{BTreeMap, HashMap};
 use std::time::Duration;
@@ -13,21 +13,21 @@ use logbus_model::ErrorCode;
 use logbus_wire::batch::batches;
 use logbus_wire::messages::fetch::{FetchPartition, FetchRequest, FetchTopic};
 
-/// A fetch that any replica answers, and that makes nobody a follower (`FetchRequest.DEBUGGING_CONSUMER_ID`).
+/// The replica ID that may fetch from any replica without becoming a follower (`FetchRequest.DEBUGGING_CONSUMER_ID`).
 const DEBUGGING_CONSUMER: i32 = -2;
-/// The most that one answer may have: there is no bound but that of each partition.
+/// Maximum response size. Only the per-partition limit applies.
 const MAX_BYTES: i32 = i32::MAX;
 
-/// How much is fetched at once, and how long a broker may wait for it.
+/// The size and wait limits of a fetch.
 #[derive(Clone, Copy, Debug)]
 pub struct FetchLimits {
-    /// Bytes of each partition.
+    /// Maximum bytes per partition.
     pub partition_bytes: i32,
-    /// Milliseconds.
+    /// Maximum time that a broker may wait, in milliseconds.
     pub max_wait_ms: i32,
 }
 
-/// A difference between two replicas of a partition; the replica of the smaller id comes first.
+/// A difference between two replicas of a partition. The replica with the lower ID comes first.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Difference {
     /// Their batches end at different offsets.
@@ -36,34 +36,34 @@ pub enum Difference {
         at: At,
         /// A replica, and its offset.
         first: (i32, i64),
-        /// Another one.
+        /// The other replica, and its offset.
         other: (i32, i64),
     },
-    /// Batches that end at the same offset are not the same.
+    /// Batches that end at the same offset have different checksums.
     Checksum {
         /// The partition.
         at: At,
-        /// Where they end.
+        /// The last offset of the batches.
         offset: i64,
         /// A replica, and its checksum.
         first: (i32, u32),
-        /// Another one.
+        /// The other replica, and its checksum.
         other: (i32, u32),
     },
 }
 
-/// How far a partition is verified.
+/// The verification progress of a partition.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Verified {
     /// The partition.
     pub at: At,
-    /// The offset to go on from.
+    /// The offset to continue from.
     pub offset: i64,
-    /// Records between it and the highest high watermark that a replica told.
+    /// Distance from that offset to the highest reported high watermark.
     pub lag: i64,
 }
 
-/// What a replica answered.
+/// The fetch response of one replica.
 #[derive(Clone, Debug)]
 struct Fetched {
     high_watermark: i64,
@@ -71,11 +71,11 @@ struct Fetched {
 }
 
 impl Fetched {
-    /// Of a broker that did not answer.
+    /// The placeholder for a broker that did not respond.
     const NOTHING: Fetched = Fetched { high_watermark: -1, records: Bytes::new() };
 }
 
-/// A verification under way.
+/// A verification in progress.
 #[derive(Debug)]
 pub struct Verification {
     cluster: Cluster,
@@ -87,7 +87,7 @@ pub struct Verification {
 }
 
 impl Verification {
-    /// Looks up the replicas of the topics that `wanted` takes; none of them makes a verification of nothing.
+    /// Looks up the replicas of the topics that match `wanted`. The verification is empty if none matches.
     pub async fn of_topics(
         cluster: &Cluster,
         limits: FetchLimits,
@@ -110,24 +110,24 @@ impl Verification {
                 found.partitions.push(at);
             }
         }
-        // Without one of them there would be nothing to compare with, and nobody would notice.
+        // A missing broker would silently leave nothing to compare with.
         if let Some(id) = found.by_broker.keys().find(|id| !metadata.brokers.contains_key(id)) {
-            let text = format!("broker {id} is not there: all brokers have to be up when a verification begins");
+            let text = format!("broker {id} is not available: all brokers must be up when a verification starts");
             return Err(OpsError::Invalid(text));
         }
         Ok(found)
     }
 
-    /// Sets where each partition begins.
+    /// Sets the start offset of each partition.
     ///
     /// # Errors
-    /// [`OpsError`] when a partition has no such offset, or does not tell it.
+    /// [`OpsError`] if a partition has no such offset, or the lookup fails.
     pub async fn begin_at(&mut self, at: OffsetAt) -> Result<()> {
         for row in offsets::look_up(&self.cluster, &self.partitions, at, Isolation::ReadUncommitted).await? {
             let name = format!("{}-{}", row.topic, row.partition);
             let offset = match (row.offset, row.error) {
                 (_, Some(code)) => return Err(ClientError::refused(name, code, None).into()),
-                (None, None) => return Err(OpsError::Invalid(format!("no record of {name} is of that time or later"))),
+                (None, None) => return Err(OpsError::Invalid(format!("{name} has no record at or after that time"))),
                 (Some(offset), None) => offset,
             };
             self.offsets.insert((row.topic, row.partition), offset);
@@ -135,7 +135,8 @@ impl Verification {
         Ok(())
     }
 
-    /// Fetches from every replica once, and compares. What differs is given to `tell`, which says whether to go on.
+    /// Fetches once from every replica and compares the batches. Calls `on_difference` for each difference, and stops
+    /// if it returns false.
     pub async fn round(&mut self, mut tell: impl FnMut(Difference) -> bool) -> Vec<Verified> {
         let mut asked = JoinSet::new();
         for (&broker, partitions) in &self.by_broker {
@@ -146,7 +147,7 @@ impl Verification {
         }
         let mut fetched: HashMap<At, BTreeMap<i32, Fetched>> = HashMap::new();
         while let Some(done) = asked.join_next().await {
-            // A broker that is down for a while holds up what it has, not the rest.
+            // A broker that is down delays only its own partitions.
             let Ok((broker, answer)) = done else { continue };
             for at in self.by_broker.get(&broker).into_iter().flatten() {
                 fetched.entry(at.clone()).or_default().insert(broker, Fetched::NOTHING);
@@ -200,8 +201,8 @@ impl Verification {
     }
 }
 
-/// Compares the batches of a partition one by one, as far as all replicas have them; the offset behind the last that all
-/// have, and whether to go on.
+/// Compares a partition's batches one by one, as far as all replicas have them. Returns the offset after the last
+/// common batch, and whether to continue.
 fn compare(
     at: &At,
     from: i64,
@@ -222,7 +223,7 @@ fn compare(
                 continue;
             };
             let (offset, crc) = (batch.last_offset().0, batch.crc);
-            // Behind the high watermark the replicas may differ.
+            // Replicas may differ above the high watermark.
             if offset >= *high_watermark {
                 in_all = false;
                 continue;
@@ -282,16 +283,16 @@ mod tests {
     }
 
     #[test]
-    fn what_is_in_all_replicas_and_committed_is_verified() {
+    fn verifies_committed_batches_that_all_replicas_have() {
         let same: [(i64, &[u8]); 3] = [(5, b"a"), (6, b"b"), (7, b"c")];
         assert_eq!(compared([log(8, &same), log(8, &same)]), (8, vec![]));
-        assert_eq!(compared([log(8, &same), log(7, &same)]), (7, vec![]), "behind the high watermark of one");
-        assert_eq!(compared([log(8, &same), log(8, &same[..1])]), (6, vec![]), "not fetched from one");
-        assert_eq!(compared([log(8, &same), Fetched::NOTHING]), (5, vec![]), "not answered by one");
+        assert_eq!(compared([log(8, &same), log(7, &same)]), (7, vec![]), "above one replica's high watermark");
+        assert_eq!(compared([log(8, &same), log(8, &same[..1])]), (6, vec![]), "not fetched from one replica");
+        assert_eq!(compared([log(8, &same), Fetched::NOTHING]), (5, vec![]), "one replica did not respond");
     }
 
     #[test]
-    fn another_checksum_is_told_and_passed_and_another_offset_ends_it() {
+    fn continues_after_a_checksum_mismatch_and_stops_at_an_offset_mismatch() {
         let ours: [(i64, &[u8]); 2] = [(5, b"a"), (6, b"b")];
         let theirs: [(i64, &[u8]); 2] = [(5, b"x"), (7, b"b")];
         let (offset, told) = compared([log(8, &ours), log(8, &theirs)]);

@@ -1,4 +1,4 @@
-//! Reports on a whole cluster: what nobody uses any more, and what it needs of disks and networks.
+//! Cluster-wide reports: unused topics and groups, and disk and network capacity.
 
 pub mod capacity;
 pub mod stale;

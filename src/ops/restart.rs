@@ -1,4 +1,4 @@
-//! Whether a broker can be restarted without anybody noticing: the gate of a rolling restart.
+//! Checks whether a broker can be restarted safely, for rolling restarts.
 
 use serde::Serialize;
 
@@ -10,89 +10,91 @@ use super::topics::{self, DescribedTopic};
 use crate::{OpsError, Result};
 use logbus_client::{ClientError, Cluster, Target, Topics};
 use logbus_model::ErrorCode;
+use logbus_model::plural;
 
-/// Partitions asked for at once.
+/// Maximum number of partitions per request.
 const PAGE: i32 = 2_000;
-/// A voter that fetched within this time of the leader's last word counts as alive, in milliseconds: the default of
-/// `controller.quorum.fetch.timeout.ms` is 2 s, and a voter that is silent for longer begins an election.
+/// A voter counts as alive if it fetched within this many milliseconds of the leader's latest timestamp. The default
+/// `controller.quorum.fetch.timeout.ms` is 2 s, after which a voter starts an election.
 const VOTER_SILENCE_MS: i64 = 5_000;
 
-/// The answer.
+/// The result of a restart check.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct Verdict {
     /// The broker.
     pub broker: i32,
     /// Whether it can be restarted.
     pub can_restart: bool,
-    /// What its restart would break, by kind.
+    /// The problems that a restart would cause, by kind.
     pub reasons: Vec<Reason>,
-    /// Replicas it holds.
+    /// Number of replicas that it hosts.
     pub replicas: usize,
-    /// Partitions it leads, which get other leaders.
+    /// Number of partitions that it leads, which would get new leaders.
     pub leads: usize,
-    /// What the cluster does not tell, so that it was not judged, in sentences.
+    /// Messages about checks that were skipped because the cluster does not report the data.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub untold: Vec<String>,
 }
 
-/// One thing that would break.
+/// A reason not to restart a broker.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "kebab-case", tag = "reason")]
 pub enum Reason {
-    /// It is the only replica: the partition is unavailable meanwhile.
+    /// The broker has the only replica, so the partition would be unavailable.
     OnlyReplica {
         /// The topic.
         topic: String,
         /// The partition.
         partition: i32,
     },
-    /// The other replicas are not in sync: the partition is unavailable, or loses records by an unclean election.
+    /// The other replicas are out of sync, so the partition would be unavailable or lose records in an unclean
+    /// election.
     LastInSync {
         /// The topic.
         topic: String,
         /// The partition.
         partition: i32,
-        /// Replicas that are not in sync.
+        /// The out-of-sync replicas.
         out: Vec<i32>,
     },
-    /// Fewer than `min.insync.replicas` would be left: producers with acks=all are refused.
+    /// The ISR would fall below `min.insync.replicas`, so writes with `acks=all` would be rejected.
     UnderMinIsr {
         /// The topic.
         topic: String,
         /// The partition.
         partition: i32,
-        /// Replicas in sync without it.
+        /// Number of in-sync replicas without this broker.
         left: usize,
         /// `min.insync.replicas`.
         min_isr: usize,
-        /// Replicas in all: with one more than are left, all of them are in sync now.
+        /// Total number of replicas. If this is `left` + 1, all of them are in sync now.
         replicas: usize,
     },
-    /// It takes part in a move that is under way.
+    /// The broker is part of a reassignment in progress.
     Reassignment {
         /// The topic.
         topic: String,
         /// The partition.
         partition: i32,
     },
-    /// Somebody else does not answer, so that nobody knows what would be left.
+    /// Another node does not respond, so the effect of a restart is unknown.
     Unanswered {
-        /// Who, and what came instead.
+        /// The node and its error.
         who: String,
     },
-    /// The voters that are left are no majority: the cluster would have no active controller.
+    /// The remaining voters would not be a majority, so the cluster would have no active controller.
     QuorumMajority {
-        /// Voters that are alive without it.
+        /// Number of live voters without this node.
         left: usize,
-        /// How many are needed.
+        /// Number of voters in a majority.
         needed: usize,
     },
 }
 
-/// Judges whether broker `id` can be restarted now.
+/// Checks whether broker `id` can be restarted now.
 ///
 /// # Errors
-/// [`crate::OpsError`] when the cluster cannot be asked, or there is no such broker.
+/// [`crate::OpsError`] if the cluster is unreachable or the broker does not exist.
 pub async fn can_restart(cluster: &Cluster, id: i32) -> Result<Verdict> {
     let evidence = Evidence::gather(cluster).await?;
     let others =
@@ -103,20 +105,21 @@ pub async fn can_restart(cluster: &Cluster, id: i32) -> Result<Verdict> {
     }
     let metadata = cluster.metadata(Topics::None).await?;
     let mut untold = Vec::new();
-    let quorum = if_told("the metadata quorum is", quorum::describe(cluster, Side::Brokers).await, &mut untold)?;
+    let quorum = if_told("the metadata quorum was", quorum::describe(cluster, Side::Brokers).await, &mut untold)?;
     let is_voter = quorum.iter().flat_map(|quorum| &quorum.voters).any(|voter| voter.id == id);
     if !metadata.brokers.contains_key(&id) && !is_voter {
-        let message = Some(format!("broker {id} is not registered, or is down already"));
-        let subject = format!("cannot judge broker {id}");
+        let message = Some(format!("broker {id} is not registered, or is already down"));
+        let subject = format!("cannot check broker {id}");
         return Err(ClientError::refused(subject, ErrorCode::BrokerIdNotRegistered, message).into());
     }
     let described: Vec<DescribedTopic> =
         topics::describe(cluster, None, PAGE).await?.into_iter().filter_map(|(_, topic)| topic.ok()).collect();
-    let moves = if_told("moves are", moving(cluster, None).await, &mut untold)?.unwrap_or_default();
+    let moves = if_told("reassignments were", moving(cluster, None).await, &mut untold)?.unwrap_or_default();
     let blind = described.iter().filter(|topic| topic.known_min_isr().is_none()).count();
     if blind > 0 {
         untold.push(format!(
-            "min.insync.replicas of {blind} topics cannot be read: all their other replicas are taken to be needed"
+            "cannot read min.insync.replicas of {}: assuming that all other replicas are needed",
+            plural(blind, "topic")
         ));
     }
     reasons.extend(described.iter().flat_map(|topic| at_risk(topic, id)));
@@ -134,16 +137,16 @@ pub async fn can_restart(cluster: &Cluster, id: i32) -> Result<Verdict> {
     })
 }
 
-/// `None`, and why, when the cluster does not tell: it is older, or does not let everybody ask. Without an active
-/// controller it would tell, and that is an error.
+/// Returns `None`, and records why, if the cluster is too old for the request or denies it. Other failures, such as a
+/// missing active controller, are errors.
 fn if_told<T>(what: &str, answer: Result<T>, untold: &mut Vec<String>) -> Result<Option<T>> {
     let why = match answer {
         Ok(told) => return Ok(Some(told)),
-        Err(OpsError::Client(ClientError::Unsupported { .. })) => "the cluster does not know the question".to_owned(),
+        Err(OpsError::Client(ClientError::Unsupported { .. })) => "the cluster does not support the request".to_owned(),
         Err(OpsError::Client(e)) if e.code().is_some_and(is_not_for_us) => e.to_string(),
         Err(e) => return Err(e),
     };
-    untold.push(format!("{what} not judged: {why}"));
+    untold.push(format!("{what} not checked: {why}"));
     Ok(None)
 }
 
@@ -151,39 +154,39 @@ const fn is_not_for_us(code: ErrorCode) -> bool {
     matches!(code, ErrorCode::ClusterAuthorizationFailed | ErrorCode::UnsupportedVersion | ErrorCode::InvalidRequest)
 }
 
-/// What a broker that was restarted still lacks: it serves, is in sync wherever it has a replica, and follows the metadata
-/// if it has a vote. None is what recovered means.
+/// Returns the reasons why a restarted broker has not recovered yet. It has recovered when it is live, all its replicas
+/// are in sync and, if it is a voter, it follows the metadata log.
 pub async fn not_recovered(cluster: &Cluster, id: i32) -> Result<Vec<String>> {
     let metadata = cluster.metadata(Topics::All).await?;
-    let quorum = if_told("the metadata quorum is", quorum::describe(cluster, Side::Brokers).await, &mut Vec::new())?;
+    let quorum = if_told("the metadata quorum was", quorum::describe(cluster, Side::Brokers).await, &mut Vec::new())?;
     let mut lacks = Vec::new();
     let vote = quorum.as_ref().and_then(|quorum| Some((quorum, quorum.voters.iter().find(|voter| voter.id == id)?)));
-    // The cluster takes a broker that has just died for alive until its session ends.
+    // The cluster lists a crashed broker as live until its session expires.
     if metadata.brokers.contains_key(&id)
         && let Err(e) = cluster.connection(Target::Broker(id)).await
     {
-        lacks.push(format!("broker {id} does not answer: {e}"));
+        lacks.push(format!("broker {id} is unreachable: {e}"));
     }
     let partitions = metadata.topics.values().flat_map(|topic| &topic.partitions);
     let own: Vec<_> = partitions.filter(|p| p.replicas.contains(&id)).collect();
     // A controller without replicas serves no clients.
     if !metadata.brokers.contains_key(&id) && (vote.is_none() || !own.is_empty()) {
-        lacks.push(format!("broker {id} does not serve"));
+        lacks.push(format!("broker {id} is fenced or not registered"));
     }
     let out = own.iter().filter(|p| !p.isr.contains(&id)).count();
     if out > 0 {
-        lacks.push(format!("{out} of its {} replicas are not in sync", own.len()));
+        lacks.push(format!("{out} of {} out of sync", plural(own.len(), "replica")));
     }
     if vote.is_some_and(|(quorum, voter)| !quorum.is_current(voter, VOTER_SILENCE_MS)) {
-        lacks.push("it does not follow the metadata quorum".to_owned());
+        lacks.push("it is not following the metadata quorum".to_owned());
     }
     Ok(lacks)
 }
 
-/// What the loss of `id` does to a topic.
+/// Returns the problems that losing broker `id` would cause for a topic.
 fn at_risk(topic: &DescribedTopic, id: i32) -> impl Iterator<Item = Reason> {
     let min_isr = topic.known_min_isr();
-    // A replica that is not in sync is not counted on: nothing changes without it.
+    // Losing an out-of-sync replica changes nothing.
     topic.partitions.iter().filter(move |p| p.isr.contains(&id)).filter_map(move |p| {
         let (topic, partition) = (topic.name.clone(), p.partition);
         let left = p.isr.len() - 1;
@@ -194,7 +197,7 @@ fn at_risk(topic: &DescribedTopic, id: i32) -> impl Iterator<Item = Reason> {
             let out = p.replicas.iter().copied().filter(|replica| *replica != id).collect();
             return Some(Reason::LastInSync { topic, partition, out });
         }
-        // The controller counts at most as many as there are replicas (`getEffectiveMinIsr`).
+        // The controller caps the minimum at the replica count (`getEffectiveMinIsr`).
         let replicas = p.replicas.len();
         let min_isr = min_isr.map_or(replicas - 1, |min_isr| min_isr.min(replicas));
         (left < min_isr).then_some(Reason::UnderMinIsr { topic, partition, left, min_isr, replicas })
@@ -256,16 +259,16 @@ mod tests {
     }
 
     #[test]
-    fn partitions_that_would_suffer_are_named_and_no_others() {
+    fn reports_only_the_partitions_at_risk() {
         let topic = topic(
             "2",
             &[
-                (&[1, 2, 3], &[1, 2, 3]), // two are left
-                (&[1, 2, 3], &[1, 2]),    // one is left of two
-                (&[1, 2, 3], &[1]),       // nobody is left
-                (&[1], &[1]),             // nobody else has it
-                (&[1, 2, 3], &[2, 3]),    // not in sync, so not missed
-                (&[2, 3], &[2, 3]),       // not there
+                (&[1, 2, 3], &[1, 2, 3]), // Two remain.
+                (&[1, 2, 3], &[1, 2]),    // One remains, two are needed.
+                (&[1, 2, 3], &[1]),       // None remains.
+                (&[1], &[1]),             // The only replica.
+                (&[1, 2, 3], &[2, 3]),    // Already out of sync.
+                (&[2, 3], &[2, 3]),       // Not a replica.
             ],
         );
         let reasons: Vec<Reason> = at_risk(&topic, 1).collect();
@@ -274,7 +277,7 @@ mod tests {
     }
 
     #[test]
-    fn a_quorum_needs_its_majority_of_voters_that_are_alive() {
+    fn a_quorum_needs_a_majority_of_live_voters() {
         let voter = |id, fetch| Replica {
             id,
             directory_id: Uuid::ZERO,
@@ -292,9 +295,9 @@ mod tests {
             nodes: Vec::new(),
         };
         assert_eq!(majority(&quorum, 2), None);
-        assert_eq!(majority(&quorum, 9), None, "no voter, no vote");
+        assert_eq!(majority(&quorum, 9), None, "not a voter");
         quorum.voters[2] = voter(3, 1_000);
         assert_eq!(majority(&quorum, 2), Some(Reason::QuorumMajority { left: 1, needed: 2 }));
-        assert_eq!(majority(&quorum, 3), None, "it is out already");
+        assert_eq!(majority(&quorum, 3), None, "already down");
     }
 }

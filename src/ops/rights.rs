@@ -1,4 +1,4 @@
-//! What a cluster tells of a right: the entries about a resource, and the settings that decide beside them.
+//! Collects the inputs of an authorization decision: the ACLs for a resource, and the broker configs that affect it.
 
 use logbus_client::{ClientError, Cluster, Topics};
 use logbus_model::ErrorCode;
@@ -8,30 +8,30 @@ use crate::cluster::Side;
 use crate::configs::{self, Resource};
 use crate::{OpsError, Result};
 
-/// A setting of the brokers, as far as it can be seen from outside.
+/// A broker config as a client sees it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Seen {
-    /// It is not set.
+    /// The config is not set.
     Unset,
-    /// It is this.
+    /// The config has this value.
     Value(String),
-    /// The brokers do not tell: it is a secret, or whoever asks may not see settings.
+    /// The value is sensitive, or the caller may not describe configs.
     Hidden,
 }
 
-/// What is known of the rights on a resource.
+/// The inputs of an authorization decision for one resource.
 #[derive(Clone, Debug)]
 pub struct Known {
-    /// Every entry that applies to it; `None` where no authorizer asks for rights.
+    /// All ACLs that match the resource. `None` if the cluster has no authorizer.
     pub entries: Option<Vec<Acl>>,
-    /// The settings asked for, in their order.
+    /// The requested configs, in the same order.
     pub settings: Vec<Seen>,
 }
 
-/// Gathers what decides about a resource, with some settings of a broker.
+/// Returns the ACLs that match a resource, and the named configs of a broker.
 ///
 /// # Errors
-/// [`OpsError`] when the cluster cannot be asked, or does not tell its entries.
+/// [`OpsError`] if the cluster is unreachable or does not list its ACLs.
 pub async fn about(cluster: &Cluster, resource: &Pattern, settings: &[&str]) -> Result<Known> {
     let applying = Pattern { pattern: PatternType::Match, ..resource.clone() };
     let entries = match acls::list(cluster, Side::Brokers, &Filter::about(&applying)).await {
@@ -43,7 +43,7 @@ pub async fn about(cluster: &Cluster, resource: &Pattern, settings: &[&str]) -> 
     Ok(Known { entries: Some(entries), settings: seen(cluster, settings).await? })
 }
 
-/// Settings of whichever broker comes first: they should be alike.
+/// Reads configs from the first broker. They should be the same on all brokers.
 async fn seen(cluster: &Cluster, names: &[&str]) -> Result<Vec<Seen>> {
     let brokers = cluster.metadata(Topics::None).await.map_err(OpsError::Client)?.brokers;
     let Some(id) = brokers.keys().next() else {

@@ -1,4 +1,4 @@
-//! Credentials of users who log in by SCRAM (KIP-554): which there are, giving and taking them.
+//! Describes, sets and deletes SCRAM credentials (KIP-554).
 
 use bytes::Bytes;
 use serde::Serialize;
@@ -11,12 +11,12 @@ use logbus_wire::messages::alter_user_scram_credentials::{
 };
 use logbus_wire::messages::describe_user_scram_credentials::{DescribeUserScramCredentialsRequest, UserName};
 
-/// A user and how the user may log in.
+/// A user and their SCRAM credentials.
 #[derive(Clone, Debug, Serialize)]
 pub struct User {
     /// The name.
     pub name: String,
-    /// The credentials, or why they cannot be read.
+    /// The credentials, or the error from describing them.
     #[serde(skip)]
     pub credentials: Result<Vec<Credential>, Refusal>,
 }
@@ -26,27 +26,27 @@ pub struct User {
 pub struct Credential {
     /// `SCRAM-SHA-256` or `SCRAM-SHA-512`.
     pub mechanism: &'static str,
-    /// What it costs to guess.
+    /// The iteration count.
     pub iterations: i32,
 }
 
-/// A change of a user's credentials.
+/// A change to a user's credentials.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Change {
-    /// A new password for a mechanism.
+    /// Sets the password for a mechanism.
     Set {
         /// The mechanism.
         mechanism: ScramMechanism,
-        /// What it shall cost to guess.
+        /// The iteration count.
         iterations: i32,
-        /// The password, which never leaves this process as it is.
+        /// The password. Only its salted hash is sent.
         password: Vec<u8>,
     },
-    /// No login by this mechanism any more.
+    /// Deletes the credential for a mechanism.
     Delete(ScramMechanism),
 }
 
-/// Reads the credentials of these users, or of all; those who have none are left out.
+/// Describes the credentials of `users`, or of all users. Users without credentials are omitted.
 pub async fn describe(cluster: &Cluster, users: &[String]) -> Result<Vec<User>> {
     let named = || users.iter().map(|name| UserName { name: name.clone() }).collect();
     let request = DescribeUserScramCredentialsRequest { users: (!users.is_empty()).then(named) };
@@ -70,7 +70,7 @@ pub async fn describe(cluster: &Cluster, users: &[String]) -> Result<Vec<User>> 
     Ok(known.map(user).collect())
 }
 
-/// Gives and takes credentials of one user.
+/// Sets and deletes credentials of one user.
 pub async fn alter(cluster: &Cluster, user: &str, changes: &[Change]) -> Result<()> {
     let mut request = AlterUserScramCredentialsRequest::default();
     for change in changes {

@@ -1,4 +1,4 @@
-//! Which quotas hold for a client, by Kafka's precedence, and whether they slow it down now.
+//! Determines which quotas apply to a client, by Kafka's precedence, and whether they are throttling it now.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -12,29 +12,29 @@ use logbus_client::{ClientConfig, Cluster, Connection, Topics};
 use logbus_wire::messages::api_versions::ApiVersionsRequest;
 use logbus_wire::messages::produce::{PartitionProduceData, ProduceRequest, TopicProduceData};
 
-/// The name that brokers know a client by that did not log in.
+/// The user name of an unauthenticated client.
 pub const NOBODY: &str = "ANONYMOUS";
 
-/// A kind of quota that counts by user and client id.
+/// A quota type that applies by user and client ID.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Kind {
-    /// Bytes a second that are produced.
+    /// Bytes produced per second.
     ProducerByteRate,
-    /// Bytes a second that are fetched.
+    /// Bytes fetched per second.
     ConsumerByteRate,
-    /// Percent of one thread's time.
+    /// Percentage of one thread's time.
     RequestPercentage,
-    /// Topics and partitions created and deleted a second.
+    /// Topics and partitions created or deleted per second.
     ControllerMutationRate,
 }
 
 impl Kind {
-    /// All of them.
+    /// All quota types.
     pub const ALL: [Kind; 4] =
         [Kind::ProducerByteRate, Kind::ConsumerByteRate, Kind::RequestPercentage, Kind::ControllerMutationRate];
 
-    /// Its name in the protocol.
+    /// Returns the key used in the protocol.
     pub const fn name(self) -> &'static str {
         match self {
             Kind::ProducerByteRate => "producer_byte_rate",
@@ -45,41 +45,42 @@ impl Kind {
     }
 }
 
-/// Whom a limit counts together.
+/// The clients that share a quota.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Shared {
-    /// Connections of this user with this client id.
+    /// All connections of this user with this client ID.
     UserAndClient,
     /// All clients of the user.
     User,
-    /// All clients with this id, whoever they are.
+    /// All clients with this ID, of any user.
     Client,
 }
 
-/// A limit, and who it is set for.
+/// A quota and the entity that it is set on.
 #[derive(Clone, Debug, PartialEq, Serialize)]
 pub struct Limit {
-    /// A user, a client id, or both; without a name it is the default.
+    /// A user, a client ID, or both. A component without a name is the default.
     pub entity: Vec<Part>,
-    /// A second, or percent; each broker allows it.
+    /// The limit for each broker, per second or in percent.
     pub value: f64,
-    /// Who has it together.
+    /// The clients that share it.
     pub shared_by: Shared,
 }
 
-/// What holds for a client of one kind of quota.
+/// The quotas of one type that apply to a client.
 #[derive(Clone, Debug, PartialEq, Serialize)]
 pub struct Decided {
-    /// The kind.
+    /// The quota type.
     pub quota: Kind,
-    /// The limit that counts, and behind it those that would if it were taken away; empty where nothing limits the client.
+    /// The effective quota, followed by those that it overrides. Empty if the client is unlimited.
     pub limits: Vec<Limit>,
-    /// How long each broker makes the client wait just now, in milliseconds; `None` where that is not known.
+    /// The current throttle time on each broker in milliseconds, if known.
     pub throttled_ms: Option<BTreeMap<i32, i32>>,
 }
 
-/// The quotas of a kind that apply to a client, the one that counts first (`DefaultQuotaCallback` of `ClientQuotaManager`).
+/// Returns the quotas of one type that match a client, highest precedence first (`DefaultQuotaCallback` of
+/// `ClientQuotaManager`).
 pub fn limits(all: &[Quotas], kind: Kind, user: &str, client_id: &str) -> Vec<Limit> {
     let (named_user, any_user) = (Some(Some(user)), Some(None));
     let (named_client, any_client) = (Some(Some(client_id)), Some(None));
@@ -112,11 +113,11 @@ pub fn limits(all: &[Quotas], kind: Kind, user: &str, client_id: &str) -> Vec<Li
     order.into_iter().filter_map(fitting).collect()
 }
 
-/// Explains the quotas of a client. Whether they slow it down now is known where this client logs in as the same user: then
-/// brokers tell it as they would tell the other.
+/// Explains the quotas of a client. Throttle times are known only if this connection authenticates as the same user,
+/// because brokers then report the same times to it.
 ///
 /// # Errors
-/// [`crate::OpsError`] when the cluster cannot be asked, or does not tell its quotas.
+/// [`crate::OpsError`] if the cluster is unreachable or does not list its quotas.
 pub async fn explain(cluster: &Cluster, user: &str, client_id: &str) -> Result<Vec<Decided>> {
     let all = quotas::describe(cluster, &[], false).await?;
     let mut waits =
@@ -130,7 +131,7 @@ pub async fn explain(cluster: &Cluster, user: &str, client_id: &str) -> Result<V
         .collect())
 }
 
-/// As whom brokers know this client. The name that a certificate stands for is theirs to say.
+/// Returns this client's user name. Only the brokers know which name a certificate maps to.
 fn own_name(config: &ClientConfig) -> Option<&str> {
     match (&config.security.sasl, &config.security.tls) {
         (Some(sasl), _) => sasl.user(),
@@ -139,11 +140,12 @@ fn own_name(config: &ClientConfig) -> Option<&str> {
     }
 }
 
-/// By kind and broker, how long the client has to wait.
+/// Throttle times by quota type and broker.
 type Waits = BTreeMap<Kind, BTreeMap<i32, i32>>;
 
-/// Sends requests without content under the client's id: their answers say how long it is to be silent. Of consumers none
-/// would: brokers count only what they let through, and tell the wait with a fetch that was too much.
+/// Sends empty requests with the client's ID and reads the throttle time from the responses. This does not work for
+/// consumer quotas: brokers count only the bytes that they return, and report throttling only for a fetch that exceeds
+/// the quota.
 async fn waits(cluster: &Cluster, client_id: &str) -> Result<Waits> {
     let brokers = cluster.metadata(Topics::None).await?.brokers;
     let mut asked = JoinSet::new();
@@ -160,7 +162,7 @@ async fn waits(cluster: &Cluster, client_id: &str) -> Result<Waits> {
             waits.entry(kind).or_default().insert(id, ms);
         }
     }
-    // Every answer counts against the time of requests, too: what is no more than that is not of the bytes.
+    // Every response also reflects the request quota, so only a longer time comes from the byte rate.
     let requests = waits.get(&Kind::RequestPercentage).cloned().unwrap_or_default();
     for (id, ms) in waits.entry(Kind::ProducerByteRate).or_default() {
         if *ms <= requests.get(id).copied().unwrap_or_default() {
@@ -170,13 +172,13 @@ async fn waits(cluster: &Cluster, client_id: &str) -> Result<Waits> {
     Ok(waits)
 }
 
-/// Each question has a connection of its own: after an answer that tells of a wait the broker is silent on it for that time.
+/// Measures one throttle time on a new connection, because a broker mutes a connection while it is throttled.
 async fn wait(address: &str, config: &ClientConfig, kind: Kind) -> Option<i32> {
-    /// Enough for any answer that is not held back.
+    /// Timeout that is long enough for any response that is not delayed.
     const WITHIN: Duration = Duration::from_secs(5);
     let connection = Connection::open(address, config).await.ok()?;
     Some(if kind == Kind::ProducerByteRate {
-        // A request about nothing is not counted: this one is about a partition that is not there, and has no records.
+        // An empty request is not counted, so send one without records for a partition that does not exist.
         let partition_data = vec![PartitionProduceData::default()];
         let topic = TopicProduceData { name: "logbus.explain.throttle".into(), partition_data, ..Default::default() };
         let request = ProduceRequest { acks: 1, timeout_ms: 1000, topic_data: vec![topic], ..Default::default() };
@@ -204,9 +206,9 @@ mod tests {
     }
 
     #[test]
-    fn the_most_special_quota_counts_and_the_others_stand_behind_it() {
+    fn the_most_specific_quota_comes_first() {
         let (alice, app, default) = (Some(Some("alice")), Some(Some("app")), Some(None));
-        // In the order of their precedence, each with its place in it.
+        // In order of precedence, with the rank as the value.
         let mut all = vec![
             set(alice, app, 1.0),
             set(alice, default, 2.0),
@@ -229,7 +231,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_set_of_one_kind_says_nothing_of_another() {
+    fn quota_types_are_resolved_independently() {
         let mut quotas = vec![set(Some(Some("alice")), Some(Some("app")), 1.0), set(Some(Some("alice")), None, 9.0)];
         quotas[1].values[0].name = "consumer_byte_rate".into();
         let of = |kind| limits(&quotas, kind, "alice", "app")[0].clone();

@@ -1,4 +1,4 @@
-//! Delegation tokens (KIP-48): making, listing, renewing and expiring them.
+//! Creates, describes, renews and expires delegation tokens (KIP-48).
 
 use serde::Serialize;
 
@@ -22,17 +22,17 @@ pub struct Token {
     pub token_id: String,
     /// The password to authenticate with, in base64.
     pub hmac: String,
-    /// Whom it stands for, `User:alice`.
+    /// The owner, such as `User:alice`.
     pub owner: String,
-    /// Who asked for it.
+    /// The principal that requested it.
     pub requester: String,
-    /// Who may renew it beside the owner.
+    /// The principals that may renew it, besides the owner.
     pub renewers: Vec<String>,
-    /// When it was made, in milliseconds since 1970.
+    /// Issue time, in milliseconds since the Unix epoch.
     pub issued_ms: i64,
-    /// When it expires, unless it is renewed.
+    /// Expiry time, unless it is renewed.
     pub expires_ms: i64,
-    /// When it expires in any case.
+    /// Latest possible expiry time.
     pub max_ms: i64,
 }
 
@@ -40,8 +40,8 @@ fn shown(kind: &str, name: &str) -> String {
     format!("{kind}:{name}")
 }
 
-/// Makes a token that lives for `max_lifetime_ms` at most, for the user who asks or for `owner`; -1 leaves the time to the
-/// brokers.
+/// Creates a token for `owner`, or for the caller, with a maximum lifetime of `max_lifetime_ms`. -1 uses the brokers'
+/// default.
 pub async fn create(
     cluster: &Cluster,
     owner: Option<&Principal>,
@@ -70,10 +70,10 @@ pub async fn create(
     })
 }
 
-/// The tokens of some owners; without any, all that the user who asks may see.
+/// Describes the tokens of `owners`, or all tokens that the caller may see.
 ///
 /// # Errors
-/// As [`create`].
+/// As for [`create`].
 pub async fn describe(cluster: &Cluster, owners: &[Principal]) -> Result<Vec<Token>> {
     let owner = |(kind, name): &Principal| DescribeDelegationTokenOwner {
         principal_type: kind.clone(),
@@ -95,10 +95,10 @@ pub async fn describe(cluster: &Cluster, owners: &[Principal]) -> Result<Vec<Tok
     Ok(answer.tokens.into_iter().map(token).collect())
 }
 
-/// Renews a token for so long; gives when it expires now.
+/// Renews a token for `period_ms`, and returns its new expiry time.
 ///
 /// # Errors
-/// As [`create`].
+/// As for [`create`].
 pub async fn renew(cluster: &Cluster, hmac: &[u8], period_ms: i64) -> Result<i64> {
     let request = RenewDelegationTokenRequest { hmac: hmac.to_vec().into(), renew_period_ms: period_ms };
     let answer = cluster.request(Target::Controller, &request).await?;
@@ -106,10 +106,10 @@ pub async fn renew(cluster: &Cluster, hmac: &[u8], period_ms: i64) -> Result<i64
     Ok(answer.expiry_timestamp_ms)
 }
 
-/// Lets a token expire after so long, at once if negative; gives when it expires now.
+/// Expires a token after `period_ms`, or immediately if that is negative. Returns its new expiry time.
 ///
 /// # Errors
-/// As [`create`].
+/// As for [`create`].
 pub async fn expire(cluster: &Cluster, hmac: &[u8], period_ms: i64) -> Result<i64> {
     let request = ExpireDelegationTokenRequest { hmac: hmac.to_vec().into(), expiry_time_period_ms: period_ms };
     let answer = cluster.request(Target::Controller, &request).await?;

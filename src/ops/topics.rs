@@ -1,4 +1,4 @@
-//! Topics: listing, describing, and changing which there are.
+//! Lists, describes, creates and deletes topics.
 
 mod batches;
 pub mod busy;

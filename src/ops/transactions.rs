@@ -1,5 +1,4 @@
-//! Transactions as their coordinators know them, producers as partitions know them, what hangs between the two, and
-//! ending it.
+//! Describes transactions and producer state, finds hanging transactions, and aborts them.
 
 mod abort;
 mod hanging;
@@ -28,50 +27,50 @@ use logbus_wire::messages::list_transactions::ListTransactionsRequest;
 pub struct Listed {
     /// `transactional.id`.
     pub transactional_id: String,
-    /// The broker that coordinates it.
+    /// The coordinator's broker ID.
     pub coordinator: i32,
-    /// The producer behind it.
+    /// The producer ID.
     pub producer_id: i64,
     /// `Ongoing`, `CompleteCommit`, …
     pub state: String,
 }
 
-/// Which transactional ids are listed; what is empty or `None` takes all.
+/// Filters for listing transactional IDs. An empty or `None` filter matches all.
 #[derive(Clone, Debug, Default)]
 pub struct ListFilter {
-    /// In these states.
+    /// Matches these states.
     pub states: Vec<String>,
-    /// Of these producers.
+    /// Matches these producer IDs.
     pub producer_ids: Vec<i64>,
-    /// Whose transaction is open for longer than this, in milliseconds; negative for all.
+    /// Matches transactions that are open for longer than this many milliseconds. A negative value matches all.
     pub longer_than_ms: Option<i64>,
-    /// Whose id matches this regular expression (RE2).
+    /// Matches IDs by this regular expression (RE2).
     pub pattern: Option<String>,
 }
 
-/// The transactional ids that were told, and who did not tell.
+/// The listed transactional IDs, and the brokers that did not respond.
 #[derive(Debug, Default)]
 pub struct Told {
-    /// What the others coordinate.
+    /// The IDs from the brokers that responded.
     pub listed: Vec<Listed>,
-    /// Brokers that did not answer, so that the list is not taken for whole.
+    /// The brokers that did not respond. If there are any, the list is incomplete.
     pub silent: Vec<(i32, ClientError)>,
 }
 
 impl Told {
-    /// The list, where nobody's silence can hide a transaction.
+    /// Returns the list if every broker responded.
     ///
     /// # Errors
-    /// What the first silent broker came to.
+    /// The error of the first broker that did not respond.
     pub fn whole(self) -> Result<Vec<Listed>, ClientError> {
         self.silent.into_iter().next().map_or(Ok(self.listed), |(_, error)| Err(error))
     }
 }
 
-/// Asks every broker for the transactional ids that it coordinates.
+/// Lists the transactional IDs on all brokers.
 ///
 /// # Errors
-/// [`crate::OpsError`] when the cluster cannot be asked, or a broker refuses.
+/// [`crate::OpsError`] if the cluster is unreachable or a broker rejects the request.
 pub async fn list(cluster: &Cluster, filter: &ListFilter) -> Result<Told> {
     let metadata = cluster.metadata(Topics::None).await?;
     let mut asked = JoinSet::new();
@@ -111,43 +110,43 @@ async fn list_of(cluster: &Cluster, broker: i32, filter: &ListFilter) -> Result<
     Ok(listed.collect())
 }
 
-/// Older versions of the request have no place for some filters: what they were to leave out is in the answer.
+/// Fails if the broker's request version lacks a filter that is set, because its response would be unfiltered.
 async fn has_filtered(cluster: &Cluster, broker: i32, filter: &ListFilter) -> Result<(), ClientError> {
     let connection = cluster.connection(Target::Broker(broker)).await?;
     let version = connection.version_of::<ListTransactionsRequest>()?;
     let lacks = match (filter.longer_than_ms.is_some(), filter.pattern.is_some()) {
-        (_, true) if version < 2 => "a pattern of ids",
-        (true, _) if version < 1 => "how long they are open",
+        (_, true) if version < 2 => "ID pattern",
+        (true, _) if version < 1 => "duration",
         _ => return Ok(()),
     };
-    let detail = format!("its version {version} cannot choose transactions by {lacks}");
+    let detail = format!("version {version} cannot filter transactions by {lacks}");
     let broker = connection.address().to_owned();
     Err(ClientError::Unsupported { broker, api: ApiKey::ListTransactions, detail })
 }
 
-/// A transactional id as its coordinator knows it.
+/// A transactional ID as its coordinator describes it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Described {
     /// `transactional.id`.
     pub transactional_id: String,
-    /// The broker that coordinates it.
+    /// The coordinator's broker ID.
     pub coordinator: i32,
-    /// The producer behind it.
+    /// The producer ID.
     pub producer_id: i64,
-    /// Its epoch.
+    /// The producer epoch.
     pub producer_epoch: i16,
     /// `Ongoing`, `CompleteCommit`, …
     pub state: String,
     /// `transaction.timeout.ms` of the producer.
     pub timeout_ms: i32,
-    /// When the open transaction began, in milliseconds since 1970.
+    /// Start time of the open transaction, in milliseconds since the Unix epoch.
     pub started_ms: Option<i64>,
     /// The partitions in the open transaction.
     #[serde(with = "as_names")]
     pub partitions: Vec<At>,
 }
 
-/// Partitions in JSON: `clicks-0`.
+/// Serializes partitions as names such as `clicks-0`.
 mod as_names {
     use logbus_client::At;
     use serde::{Deserialize as _, Deserializer, Serializer, de::Error as _};
@@ -163,14 +162,14 @@ mod as_names {
         };
         let names = Vec::<String>::deserialize(from)?;
         let all: Option<Vec<At>> = names.into_iter().map(read).collect();
-        all.ok_or_else(|| D::Error::custom("a partition is named as in clicks-0"))
+        all.ok_or_else(|| D::Error::custom("expected a partition name such as clicks-0"))
     }
 }
 
-/// Describes one transactional id.
+/// Describes one transactional ID.
 ///
 /// # Errors
-/// [`ClientError::Refused`] with TRANSACTIONAL_ID_NOT_FOUND when its coordinator does not know it.
+/// [`ClientError::Refused`] with TRANSACTIONAL_ID_NOT_FOUND if its coordinator does not know it.
 pub async fn describe(cluster: &Cluster, transactional_id: &str) -> Result<Described, ClientError> {
     let coordinator = cluster.transaction_coordinator(transactional_id).await?;
     let request = DescribeTransactionsRequest { transactional_ids: vec![transactional_id.to_owned()] };

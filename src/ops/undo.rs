@@ -1,4 +1,4 @@
-//! Where the way back is written when the operator names no file, and found again.
+//! Names and finds undo files when the operator does not specify a path.
 
 use std::env::var_os;
 use std::fs::{self, File};
@@ -7,10 +7,10 @@ use std::path::{Path, PathBuf};
 
 use logbus_model::TimestampMs;
 
-/// The directory for them, if not that of this user.
+/// The environment variable that overrides the undo directory.
 const DIR: &str = "LOGBUS_UNDO_DIR";
 
-/// Where they are kept: here, for one who has no home.
+/// Returns the undo directory. Without a home directory, it is the working directory.
 fn dir() -> PathBuf {
     let set = |name| var_os(name).filter(|value| !value.is_empty()).map(PathBuf::from);
     let state = || Some(set("XDG_STATE_HOME")?.join("logbus/undo"));
@@ -22,29 +22,29 @@ fn dir_in_home(home: PathBuf) -> PathBuf {
     if home.join("meta.properties").exists() { home } else { home.join(".local/state/logbus/undo") }
 }
 
-/// What the names of the files for one kind of change begin with.
+/// Returns the file name prefix for one kind of change.
 fn beginning(what: &str) -> String {
     let plain = |c: char| if c.is_ascii_alphanumeric() || "._-".contains(c) { c } else { '_' };
     format!("logbus-undo-{}-", what.chars().map(plain).take(100).collect::<String>())
 }
 
-/// Names for a change made now, the best first.
+/// Returns candidate paths for a change made at `now`, in order of preference.
 fn names(dir: &Path, what: &str, now: TimestampMs) -> impl Iterator<Item = PathBuf> {
-    // What is wrong with the directory is told by whoever writes there.
+    // A problem with the directory is reported when the file is written.
     let _ = fs::create_dir_all(dir);
     let (dir, beginning) = (dir.to_owned(), beginning(what));
     (now.0..).map(move |at| dir.join(format!("{beginning}{at}.json")))
 }
 
-/// A name that no earlier change has taken; `what` says which change it was.
+/// Returns an unused path for an undo file. `what` identifies the change.
 pub fn file(what: &str) -> PathBuf {
     names(&dir(), what, TimestampMs::now()).find(|path| !path.exists()).unwrap_or_default()
 }
 
-/// Makes the file, whoever else makes one for the same kind of change at this moment.
+/// Creates a new undo file, even if another process creates one for the same kind of change at the same time.
 ///
 /// # Errors
-/// The path, and why nothing can be written there.
+/// The path and the I/O error.
 pub fn create(what: &str) -> Result<(PathBuf, File), (PathBuf, io::Error)> {
     create_in(&dir(), what, TimestampMs::now())
 }
@@ -61,7 +61,7 @@ fn create_in(dir: &Path, what: &str, now: TimestampMs) -> Result<(PathBuf, File)
     }
 }
 
-/// The ways back from changes of that kind, here and where they are kept: the newest first.
+/// Returns the undo files for one kind of change in the undo directory and the working directory, newest first.
 pub fn files(what: &str) -> Vec<PathBuf> {
     files_in(&[dir(), PathBuf::from(".")], &beginning(what))
 }
@@ -83,7 +83,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_changes_of_a_group_are_found_newest_first_and_no_other_groups() {
+    fn finds_only_the_groups_undo_files_newest_first() {
         let dir = tempfile::tempdir().unwrap();
         for name in ["reset-billing-5", "reset-billing-12", "reset-billing-new-99", "reset-audit-50"] {
             fs::write(dir.path().join(format!("logbus-undo-{name}.json")), "").unwrap();
@@ -102,11 +102,11 @@ mod tests {
     }
 
     #[test]
-    fn changes_in_one_millisecond_have_a_file_each() {
+    fn changes_in_the_same_millisecond_get_separate_files() {
         let dir = tempfile::tempdir().unwrap();
         let created = [(); 3].map(|()| create_in(dir.path(), "reset-billing", TimestampMs(5)).unwrap().0);
         assert_eq!(created, [5, 6, 7].map(|at| dir.path().join(format!("logbus-undo-reset-billing-{at}.json"))));
         let (path, _) = create_in(&created[0], "reset-billing", TimestampMs(5)).unwrap_err();
-        assert!(path.starts_with(&created[0]), "what is no directory is told, not tried for ever");
+        assert!(path.starts_with(&created[0]), "a path that is not a directory fails without retries");
     }
 }

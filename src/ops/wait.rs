@@ -1,4 +1,4 @@
-//! Conditions that a script waits for, each asked once: it holds, or it does not and here is why.
+//! Conditions that a script can wait for. Each check runs once, and returns the reason if the condition does not hold.
 
 use std::time::Duration;
 
@@ -12,42 +12,43 @@ use super::restart;
 use crate::{OpsError, Result};
 use logbus_client::{Cluster, Topics};
 use logbus_model::ErrorCode;
+use logbus_model::plural;
 
-/// What is waited for.
+/// A condition to wait for.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Condition {
     /// No check of `health` fails.
     Healthy,
-    /// Topics are there, every partition with a leader.
+    /// The topics exist, and every partition has a leader.
     TopicReady(Vec<String>),
-    /// Topics are gone.
+    /// The topics do not exist.
     TopicGone(Vec<String>),
-    /// Every replica is in sync, of some topics or of all.
+    /// Every replica of the topics, or of all topics, is in sync.
     InSync(Vec<String>),
-    /// Groups have no members.
+    /// The groups have no members.
     GroupEmpty(Vec<String>),
-    /// Groups have members, and all their partitions are shared out.
+    /// The groups are in the Stable state.
     GroupStable(Vec<String>),
-    /// Groups have at most so many records left in each topic.
+    /// The lag of each group is at most this many records.
     LagBelow(Vec<String>, u64),
-    /// So many brokers serve.
+    /// At least this many brokers are live.
     Brokers(usize),
-    /// No reassignment is under way.
+    /// No reassignment is in progress.
     NoMoves,
-    /// A broker can be restarted without anybody noticing.
+    /// The broker can be restarted safely.
     CanRestart(i32),
-    /// A broker that was restarted has all that it had.
+    /// The broker has recovered from a restart.
     Recovered(i32),
 }
 
-/// Whether it holds now; if not, what is missing.
+/// Checks the condition once. The inner error says why it does not hold.
 pub async fn holds(cluster: &Cluster, condition: &Condition) -> Result<Result<(), String>> {
     let evidence = Evidence::gather(cluster).await?;
     if !evidence.is_led() {
         return Ok(missing(evidence.missing.iter().map(ToString::to_string).collect()));
     }
     let told = told(cluster, condition).await?;
-    // What seems to hold needs everybody's word, and what does not may have no other cause.
+    // A condition holds only if all nodes responded. An unreachable node may also be the reason why it does not hold.
     let silent = missing(evidence.missing.iter().map(ToString::to_string).collect());
     Ok(match (told, silent) {
         (Err(why), Err(silent)) => Err(format!("{why}; {silent}")),
@@ -66,17 +67,21 @@ async fn told(cluster: &Cluster, condition: &Condition) -> Result<Result<(), Str
         Condition::LagBelow(names, limit) => lag_below(cluster, names, *limit).await,
         Condition::Brokers(wanted) => {
             let live = cluster.metadata(Topics::None).await?.brokers.len();
-            Ok(if live >= *wanted { Ok(()) } else { Err(format!("{live} of {wanted} brokers serve")) })
+            Ok(if live >= *wanted { Ok(()) } else { Err(format!("{live} of {} available", plural(wanted, "broker"))) })
         }
         Condition::NoMoves => {
             let progress = progress::look(cluster, None).await?;
             let moving = progress.partitions.len();
-            Ok(if moving == 0 { Ok(()) } else { Err(format!("{moving} partitions move")) })
+            Ok(if moving == 0 { Ok(()) } else { Err(format!("{} being reassigned", plural(moving, "partition"))) })
         }
         Condition::CanRestart(id) => {
             let verdict = restart::can_restart(cluster, *id).await?;
             let reasons = verdict.reasons.len();
-            Ok(if verdict.can_restart { Ok(()) } else { Err(format!("broker {id} is needed, for {reasons} reasons")) })
+            Ok(if verdict.can_restart {
+                Ok(())
+            } else {
+                Err(format!("broker {id} cannot be restarted safely ({})", plural(reasons, "reason")))
+            })
         }
         Condition::Recovered(id) => Ok(missing(restart::not_recovered(cluster, *id).await?)),
     }
@@ -102,12 +107,12 @@ async fn topics_ready(cluster: &Cluster, topics: &[String]) -> Result<Result<(),
     let state = |name: &String| match metadata.topics.get(name) {
         Some(t) if t.error.is_ok() && !t.partitions.is_empty() => {
             let leaderless = t.partitions.iter().filter(|p| p.leader < 0).count();
-            (leaderless > 0).then(|| format!("{name}: {leaderless} partitions have no leader"))
+            (leaderless > 0).then(|| format!("{name}: {} without a leader", plural(leaderless, "partition")))
         }
         Some(t) if !matches!(t.error, ErrorCode::None | ErrorCode::UnknownTopicOrPartition) => {
             Some(format!("{name}: {}", t.error.message()))
         }
-        _ => Some(format!("{name} is not there")),
+        _ => Some(format!("{name} does not exist")),
     };
     Ok(missing(topics.iter().filter_map(state).collect()))
 }
@@ -116,7 +121,7 @@ async fn topics_gone(cluster: &Cluster, topics: &[String]) -> Result<Result<(), 
     let metadata = cluster.metadata(Topics::Named(topics)).await?;
     let is_there =
         |name: &&String| metadata.topics.get(*name).is_some_and(|t| t.error != ErrorCode::UnknownTopicOrPartition);
-    Ok(missing(topics.iter().filter(is_there).map(|name| format!("{name} is there")).collect()))
+    Ok(missing(topics.iter().filter(is_there).map(|name| format!("{name} still exists")).collect()))
 }
 
 async fn in_sync(cluster: &Cluster, topics: &[String]) -> Result<Result<(), String>> {
@@ -129,7 +134,11 @@ async fn in_sync(cluster: &Cluster, topics: &[String]) -> Result<Result<(), Stri
         }
         let shrunk = topic.partitions.iter().filter(|p| !in_sync::out_of(&topic.name, p, &made).is_empty()).count();
         if shrunk > 0 {
-            behind.push(format!("{}: {shrunk} of {} partitions are not in sync", topic.name, topic.partitions.len()));
+            behind.push(format!(
+                "{}: {shrunk} of {} out of sync",
+                topic.name,
+                plural(topic.partitions.len(), "partition")
+            ));
         }
     }
     Ok(missing(behind))
@@ -144,17 +153,18 @@ async fn groups_are(
     for (name, described) in groups::describe(cluster, names).await? {
         match described {
             Ok(group) if is_so(&group) => {}
-            Ok(group) => not.push(format!("{name} is {} with {} members", group.state, group.members.len())),
+            Ok(group) => not.push(format!("{name} is {} with {}", group.state, plural(group.members.len(), "member"))),
             Err(e) => not.push(e.to_string()),
         }
     }
     Ok(missing(not))
 }
 
-/// Why a group is not known to be so near to the ends.
+/// Returns the reason why a group's lag is not known to be within `limit`.
 fn above_limit(name: &str, rows: &[PartitionLag], limit: u64) -> Option<String> {
     let lag: u64 = rows.iter().filter_map(|row| row.lag).map(|lag| u64::try_from(lag).unwrap_or(0)).sum();
-    // No lag can be told where the leader does not answer, nor where nothing was committed yet of more than may be left.
+    // The lag is unknown if the leader does not respond, or if a non-empty partition has no commit and the total
+    // exceeds the limit.
     let is_open = |row: &&PartitionLag| match row.error {
         Some(ErrorCode::UnknownTopicOrPartition) => false,
         Some(_) => true,
@@ -162,7 +172,7 @@ fn above_limit(name: &str, rows: &[PartitionLag], limit: u64) -> Option<String> 
     };
     let past = rows.iter().find_map(|row| Some((row, row.standing().filter(GroupPosition::is_past_end)?)));
     if !rows.iter().any(|row| row.committed.is_some() && row.lag.is_some()) {
-        return Some(format!("{name} has committed nothing"));
+        return Some(format!("{name} has no committed offsets"));
     }
     if let Some((row, standing)) = past {
         let verdict = Verdict::PastEnd { committed: row.committed?, end: standing.end };
@@ -171,9 +181,9 @@ fn above_limit(name: &str, rows: &[PartitionLag], limit: u64) -> Option<String> 
     let open: Vec<&PartitionLag> = rows.iter().filter(is_open).collect();
     if let Some(first) = open.first() {
         let place = format!("{}-{}", first.topic, first.partition);
-        return Some(format!("the lag of {name} is not known in {} partitions, {place} for one", open.len()));
+        return Some(format!("the lag of {name} is unknown in {}, including {place}", plural(open.len(), "partition")));
     }
-    (lag > limit).then(|| format!("{name} is {lag} records behind"))
+    (lag > limit).then(|| format!("{name} is {} behind", plural(lag, "record")))
 }
 
 async fn lag_below(cluster: &Cluster, names: &[String], limit: u64) -> Result<Result<(), String>> {
@@ -182,7 +192,7 @@ async fn lag_below(cluster: &Cluster, names: &[String], limit: u64) -> Result<Re
         let described = match groups::describe_one(cluster, name).await {
             Ok(described) => described,
             Err(e) if e.code() == Some(ErrorCode::GroupIdNotFound) => {
-                above.push(format!("group {name} is not there"));
+                above.push(format!("group {name} does not exist"));
                 continue;
             }
             Err(e) => return Err(OpsError::from(e)),
@@ -213,16 +223,16 @@ mod tests {
     }
 
     #[test]
-    fn a_lag_is_below_a_limit_only_where_every_partition_proves_it() {
+    fn lag_is_below_a_limit_only_if_every_partition_proves_it() {
         let done = row(0, Some(7), 0, 7);
         let said = |row: PartitionLag| above_limit("g", &[done.clone(), row], 0).unwrap_or_default();
-        assert_eq!(said(row(1, Some(10), 1_000, 1_000)), "", "what is gone is no lag");
-        assert_eq!(said(row(1, None, 5, 5)), "", "nothing is there");
+        assert_eq!(said(row(1, Some(10), 1_000, 1_000)), "", "deleted records are not lag");
+        assert_eq!(said(row(1, None, 5, 5)), "", "the partition is empty");
         assert_eq!(said(row(1, Some(998), 0, 1_000)), "g is 2 records behind");
-        assert_eq!(said(row(1, None, 0, 9)), "the lag of g is not known in 1 partitions, t-1 for one");
-        assert_eq!(said(row(1, Some(5_000), 0, 0)), "g on t-1: committed 5,000 lies past the end 0");
+        assert_eq!(said(row(1, None, 0, 9)), "the lag of g is unknown in 1 partition, including t-1");
+        assert_eq!(said(row(1, Some(5_000), 0, 0)), "g on t-1: committed offset 5,000 is past the log end offset 0");
         let dark = PartitionLag { lag: None, end: None, error: Some(ErrorCode::LeaderNotAvailable), ..done.clone() };
-        assert!(said(dark).starts_with("the lag of g is not known"));
-        assert_eq!(above_limit("g", &[row(0, None, 0, 9)], 100).unwrap(), "g has committed nothing");
+        assert!(said(dark).starts_with("the lag of g is unknown"));
+        assert_eq!(above_limit("g", &[row(0, None, 0, 9)], 100).unwrap(), "g has no committed offsets");
     }
 }

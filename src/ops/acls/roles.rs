@@ -1,8 +1,8 @@
-//! What a producer and a consumer need, and the names of principals.
+//! The ACLs that producers and consumers need, and principal parsing.
 
 use super::{Entry, Operation, Pattern, PatternType, Permission, ResourceType};
 
-/// The name of the only resource of its kind.
+/// The name of the cluster resource.
 pub const CLUSTER_NAME: &str = "kafka-cluster";
 
 fn is(kind: ResourceType) -> impl Fn(&&Pattern) -> bool {
@@ -20,8 +20,8 @@ fn allowed(
     patterns.iter().filter(is(kind)).map(|pattern| (pattern.clone(), entries.clone())).collect()
 }
 
-/// What producers need: Write, Describe and Create on topics, Write and Describe on transactional ids, and on the cluster
-/// the right to produce with idempotence, where that is asked for.
+/// Returns the ACLs that producers need: Write, Describe and Create on topics, Write and Describe on transactional IDs,
+/// and IdempotentWrite on the cluster if `idempotent` is set.
 pub fn producer(
     patterns: &[Pattern],
     idempotent: bool,
@@ -38,7 +38,7 @@ pub fn producer(
     needed
 }
 
-/// What consumers need: Read and Describe on topics, Read on groups.
+/// Returns the ACLs that consumers need: Read and Describe on topics, and Read on groups.
 pub fn consumer(patterns: &[Pattern], principals: &[String], hosts: &[String]) -> Vec<(Pattern, Vec<Entry>)> {
     use Operation::{Describe, Read};
     let mut needed = allowed(patterns, ResourceType::Topic, &[Read, Describe], principals, hosts);
@@ -46,10 +46,10 @@ pub fn consumer(patterns: &[Pattern], principals: &[String], hosts: &[String]) -
     needed
 }
 
-/// Reads `User:alice` (`SecurityUtils.parseKafkaPrincipal`): type and name.
+/// Parses a principal such as `User:alice` into its type and name (`SecurityUtils.parseKafkaPrincipal`).
 ///
 /// # Errors
-/// In the words of Kafka.
+/// Kafka's message for a malformed principal.
 pub fn parse_principal(text: &str) -> Result<(String, String), String> {
     match text.split_once(':') {
         _ if text.is_empty() => Err("expected a string in format principalType:principalName but got ".to_owned()),
@@ -71,7 +71,7 @@ mod tests {
     }
 
     #[test]
-    fn a_producer_creates_and_writes_and_a_consumer_reads_with_its_group() {
+    fn producer_and_consumer_roles_grant_the_required_operations() {
         use Operation::{Create, Describe, IdempotentWrite, Read, Write};
         let things = [
             pattern(ResourceType::Topic, "t"),
@@ -94,7 +94,7 @@ mod tests {
     }
 
     #[test]
-    fn principals_are_a_type_and_a_name() {
+    fn parses_principal_type_and_name() {
         assert_eq!(parse_principal("User:CN=a,O=b:c"), Ok(("User".into(), "CN=a,O=b:c".into())));
         assert!(parse_principal("alice").unwrap_err().ends_with("but got alice"));
     }

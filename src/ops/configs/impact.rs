@@ -26,7 +26,7 @@ pub type Proposal = (Resource, Vec<(String, Change)>);
 pub struct Effective {
     /// The value.
     pub value: String,
-    /// The level that it comes from.
+    /// The source of the value.
     pub source: Source,
 }
 
@@ -53,7 +53,7 @@ pub struct ValueChange {
 pub struct RecordsAtRisk {
     /// The topic.
     pub topic: String,
-    /// What removes them.
+    /// The reason for their removal.
     #[serde(flatten)]
     pub cause: Cause,
     /// An upper bound, because brokers delete whole segments and compaction depends on the keys.
@@ -183,7 +183,7 @@ impl Configs {
             requests.spawn(async move { (id, describe(&cluster, &[Resource::broker(Some(id))], true).await) });
         }
         let others = proposed.iter().map(|(resource, _)| resource).filter(|r| r.kind != ResourceType::Broker);
-        // The request that makes the change reports the same failure, in better words.
+        // The request that applies the change reports the same failure with a better message.
         let _ = configs.add(cluster, &others.cloned().collect::<Vec<_>>()).await;
         for (id, described) in requests.join_all().await {
             let entries = described.into_iter().flatten().filter_map(|described| described.result.ok());
@@ -244,7 +244,7 @@ fn is_public(key: &str) -> bool {
     [LEADER_RATE, FOLLOWER_RATE, LOG_DIRS_RATE].contains(&key)
 }
 
-/// Finds the topics that the changes reach, and what happens to them.
+/// Finds the affected topics and the impact on each.
 async fn inspect_topics(
     cluster: &Cluster,
     proposed: &[Proposal],
@@ -317,7 +317,7 @@ fn exposed_partitions<'a>(
             Err(key) => unknown = Some(key),
         }
     }
-    // The brokers that are up stand in for one that is down.
+    // If a broker is down, the configs of the other brokers are used instead.
     if let Some(key) = unknown.filter(|_| causes.is_empty()) {
         return Err(key);
     }

@@ -1,4 +1,4 @@
-//! Whether each broker is reached where it says it is, and whether it is the one who answers there.
+//! Checks that each broker is reachable at its advertised address, and that no other node responds there.
 
 use super::{Health, Step, reach};
 use logbus_client::{Broker, ClientConfig, Connection, Metadata};
@@ -7,10 +7,10 @@ use logbus_wire::messages::api_versions::ApiVersionsRequest;
 use logbus_wire::messages::describe_configs::{DescribeConfigsRequest, DescribeConfigsResource};
 
 const STEP: &str = "advertised";
-/// The version of ApiVersions in which a client says whom it means (KIP-1242).
+/// First ApiVersions version in which the client names the node that it expects (KIP-1242).
 const NAMES_NODE: i16 = 5;
 
-/// Takes the way that clients take to a broker.
+/// Connects to a broker at its advertised address, as clients do.
 pub(super) async fn look(broker: &Broker, metadata: &Metadata, config: &ClientConfig) -> Step {
     let address = broker.address();
     let subject = format!("broker {} at {address}", broker.id);
@@ -20,17 +20,19 @@ pub(super) async fn look(broker: &Broker, metadata: &Metadata, config: &ClientCo
             let same = |other: &&Broker| other.id != broker.id && other.address() == address;
             let who = metadata.brokers.values().find(same).map(|other| format!("broker {}", other.id));
             let who = who.unwrap_or_else(|| "another node".to_owned());
-            return Step::new(STEP, &subject, Health::Failed, format!("{who} answers there")).with_hint(format!(
-                "clients are sent to the wrong broker: advertised.listeners of broker {} must name its own address",
-                broker.id
-            ));
+            return Step::new(STEP, &subject, Health::Failed, format!("{who} responds at this address")).with_hint(
+                format!(
+                    "clients are sent to the wrong broker: set advertised.listeners of broker {} to its own address",
+                    broker.id
+                ),
+            );
         }
-        // Its certificate may be about to end.
+        // The certificate may be about to expire.
         return match steps.into_iter().find(|step| step.health != Health::Ok) {
             Some(Step { health, detail, hint, .. }) => {
-                Step { hint, ..Step::new(STEP, &subject, health, format!("reached: {detail}")) }
+                Step { hint, ..Step::new(STEP, &subject, health, format!("reachable: {detail}")) }
             }
-            None => Step::new(STEP, &subject, Health::Ok, "reached"),
+            None => Step::new(STEP, &subject, Health::Ok, "reachable"),
         };
     }
     let failed = steps.into_iter().find(|step| step.health == Health::Failed);
@@ -39,14 +41,14 @@ pub(super) async fn look(broker: &Broker, metadata: &Metadata, config: &ClientCo
     let hint = if why.starts_with("tls") || why.starts_with("sasl") { hint } else { None };
     Step::new(STEP, &subject, Health::Failed, why).with_hint(hint.unwrap_or_else(|| {
         format!(
-            "clients follow what brokers advertise: advertised.listeners of broker {} must name an address that is \
-             reached from here",
+            "clients connect to the advertised address: set advertised.listeners of broker {} to an address that is \
+             reachable from here",
             broker.id
         )
     }))
 }
 
-/// Whether the node at the other end says that it is not this broker. One that does not say is taken for it.
+/// Returns whether the peer reports that it is not `broker`. Returns false if the peer gives no indication.
 async fn is_another(connection: &Connection, broker: &Broker, metadata: &Metadata) -> bool {
     let newest = connection.version_of::<ApiVersionsRequest>().unwrap_or_default();
     if let (NAMES_NODE.., Some(cluster_id)) = (newest, &metadata.cluster_id) {
@@ -61,7 +63,7 @@ async fn is_another(connection: &Connection, broker: &Broker, metadata: &Metadat
             Err(_) => false,
         };
     }
-    // Older ones tell their settings under their own id alone.
+    // Older brokers reject DescribeConfigs for any broker ID but their own.
     let resource = DescribeConfigsResource {
         resource_type: crate::configs::ResourceType::Broker as i8,
         resource_name: broker.id.to_string(),

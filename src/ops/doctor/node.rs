@@ -1,5 +1,5 @@
-//! A node that does not join its cluster: the ways that its own settings make to the others are taken from here, with its
-//! certificates and its login.
+//! Diagnoses a node that cannot join its cluster, by connecting to its peers with its own config, certificates and
+//! credentials.
 
 use super::rights::Rights;
 use super::{Health, Report, Step, reach};
@@ -10,20 +10,20 @@ use logbus_client::{ClientConfig, ClientError, Connection};
 use logbus_model::SuggestedCommand;
 use logbus_wire::messages::describe_cluster::{DescribeClusterRequest, DescribeClusterResponse};
 
-/// A way from a node to others.
+/// The settings that a node uses to connect to brokers or to controllers.
 #[derive(Clone, Debug)]
 pub struct Way {
-    /// Whom it leads to.
+    /// The role of the peers.
     pub side: Side,
-    /// The listener at its end, by name.
+    /// The name of the peers' listener.
     pub listener: String,
-    /// With the addresses to begin with, and what the node shows of itself.
+    /// The bootstrap addresses and the node's credentials.
     pub config: ClientConfig,
-    /// Why the node has no login for it, where it wants one.
+    /// The reason why the node has no SASL credentials, if the listener requires them.
     pub without_login: Option<String>,
 }
 
-/// Takes each way. `said` gets each step as it is done.
+/// Checks each link, and calls `on_step` for each step.
 pub async fn check(ways: &[Way], said: &mut (dyn FnMut(&Step) + Send)) -> Report {
     let mut report = Report::default();
     for way in ways {
@@ -43,7 +43,7 @@ impl Way {
         }
     }
 
-    /// The name of a setting, for this listener alone.
+    /// Returns a config name with this listener's prefix.
     fn own(&self, name: &str) -> String {
         format!("listener.name.{}.{name}", self.listener.to_ascii_lowercase())
     }
@@ -51,8 +51,8 @@ impl Way {
     async fn take(&self) -> (Vec<Step>, bool) {
         let mut steps = Vec::new();
         if let Some(why) = &self.without_login {
-            let detail = format!("this node cannot log in at other {}s: {why}", self.who());
-            let hint = format!("set {} in the file of this node", self.own("MECHANISM.sasl.jaas.config"));
+            let detail = format!("this node cannot authenticate to other {}s: {why}", self.who());
+            let hint = format!("set {} in this node's config file", self.own("MECHANISM.sasl.jaas.config"));
             steps.push(
                 Step::new("sasl", &format!("listener {}", self.listener), Health::Failed, detail).with_hint(hint),
             );
@@ -64,13 +64,13 @@ impl Way {
             first = first.or(connection);
         }
         let Some(connection) = first else {
-            // A node that is not up yet has nobody to ask for the others, and that is no fault.
+            // A node that is not running yet cannot discover the other brokers, which is not an error.
             if self.side == Side::Brokers {
                 steps.iter_mut().filter(|step| step.step == "tcp").for_each(Step::soften);
             }
             return (steps, false);
         };
-        // One is enough to begin with.
+        // One reachable bootstrap address is enough.
         steps.iter_mut().filter(|step| matches!(step.step, "dns" | "tcp")).for_each(Step::soften);
         match self.describe(&connection).await {
             Ok(answer) => {
@@ -87,7 +87,8 @@ impl Way {
                 let wanted = reach::wanted_login(&self.config).await;
                 steps.push(match wanted {
                     Some(step) => step.with_hint(format!(
-                        "listener.security.protocol.map of this node has to say for {} what the others' says",
+                        "listener.security.protocol.map of this node must map {} to the same protocol as on the \
+                         other nodes",
                         self.listener
                     )),
                     None => Step::failed("describe-cluster", self.who(), &error),
@@ -114,30 +115,37 @@ impl Way {
         }
     }
 
-    /// What to change in the settings of the node, where a client would change its own.
+    /// Returns a hint that refers to the node's config instead of a client's.
     fn hint(&self, error: &ClientError) -> Option<String> {
         let protocols =
-            || format!("listener.security.protocol.map has to say the same for {} on every node", self.listener);
+            || format!("listener.security.protocol.map must map {} to the same protocol on every node", self.listener);
         Some(match error {
             ClientError::Sasl { failure: SaslFailure::Mechanism(_), .. } => {
                 let setting = match self.side {
                     Side::Brokers => "sasl.mechanism.inter.broker.protocol",
                     Side::Controllers => "sasl.mechanism.controller.protocol",
                 };
-                format!("set {setting} of this node to one that the others take")
+                format!("set {setting} of this node to a mechanism that the other nodes accept")
             }
             ClientError::Sasl { failure: SaslFailure::NotSasl, .. } => protocols(),
             ClientError::Sasl { mechanism, failure: SaslFailure::Refused(_), .. } => {
                 let setting = self.own(&format!("{}.sasl.jaas.config", mechanism.to_ascii_lowercase()));
-                format!("username and password in {setting} of this node have to be those that the others know")
+                format!(
+                    "the username and password in {setting} of this node must match credentials that the other nodes \
+                     accept"
+                )
             }
             ClientError::Tls { failure, .. } => match failure {
                 TlsFailure::NotTls | TlsFailure::IsTls => protocols(),
                 TlsFailure::Certificate(problem) if problem.kind == ProblemKind::Untrusted => {
-                    format!("put the authority of the others into {} of this node", self.own("ssl.truststore.location"))
+                    format!(
+                        "add the CA certificate of the other nodes to {} of this node",
+                        self.own("ssl.truststore.location")
+                    )
                 }
                 TlsFailure::Refused(words) if words.contains("certificate") => format!(
-                    "the others want a certificate of this node, signed by whom they trust: {}",
+                    "the other nodes require a client certificate signed by a CA that they trust: check {} of this \
+                     node",
                     self.own("ssl.keystore.location")
                 ),
                 _ => return None,
@@ -159,25 +167,25 @@ impl Way {
         Ok(answer)
     }
 
-    /// Whether the others take this node's word.
+    /// Checks that the peers authorize this node for ClusterAction.
     fn may_act(&self, answer: &DescribeClusterResponse) -> Step {
         const STEP: &str = "permissions";
-        let subject = format!("the cluster, as its {}s see it", self.who());
-        // Nobody is told of rights who may not describe the cluster.
+        let subject = format!("the cluster, via its {}s", self.who());
+        // A principal without Describe on the cluster gets no authorized operations.
         let Some(rights) = Rights::told(answer.cluster_authorized_operations).filter(|rights| !rights.are_none())
         else {
-            return Step::new(STEP, &subject, Health::Warning, "what this node may do is not told to it")
-                .with_hint("it needs ClusterAction on the cluster; `logbus acls explain` says whether it has that");
+            return Step::new(STEP, &subject, Health::Warning, "the cluster does not report this node's permissions")
+                .with_hint("it needs ClusterAction on the cluster; check that with `logbus acls explain`");
         };
         if rights.allow(Operation::ClusterAction) {
             return Step::new(STEP, &subject, Health::Ok, "ClusterAction allowed");
         }
         let user = self.config.security.sasl.as_ref().and_then(|sasl| sasl.user());
         let who = format!("User:{}", user.unwrap_or("NAME"));
-        let detail = "this node lacks ClusterAction on the cluster: the others do not take its word";
+        let detail = "this node lacks ClusterAction on the cluster, so the other nodes reject its requests";
         let add =
             SuggestedCommand::new("acls add --cluster").option("--allow", &who).flag("--operation cluster-action");
         Step::new(STEP, &subject, Health::Failed, detail)
-            .with_hint(format!("name {who} in super.users of every node, or `{add}`"))
+            .with_hint(format!("add {who} to super.users on every node, or run `{add}`"))
     }
 }

@@ -1,4 +1,4 @@
-//! What this client may do in the cluster.
+//! Tests this client's access by describing the cluster, fetching and producing.
 
 use std::time::Duration;
 
@@ -9,12 +9,13 @@ use logbus_client::{
     ClientError, Cluster, Consumer, ConsumerConfig, Isolation, OffsetAt, Producer, ProducerConfig, ProducerRecord,
     StartAt, Target,
 };
+use logbus_model::plural;
 use logbus_wire::messages::describe_cluster::DescribeClusterRequest;
 use logbus_wire::messages::metadata::MetadataRequest;
 
 const LIST: &str = "list-topics";
 
-/// Whether the cluster can be described and its topics listed.
+/// Checks that the client can describe the cluster and list its topics.
 pub(super) async fn permissions(cluster: &Cluster) -> Vec<Step> {
     const DESCRIBE: &str = "describe-cluster";
     let mut steps = Vec::new();
@@ -30,8 +31,12 @@ pub(super) async fn permissions(cluster: &Cluster) -> Vec<Step> {
     steps.push(match described {
         Ok(answer) => {
             on_cluster = Rights::told(answer.cluster_authorized_operations).map(rights::on_cluster);
-            let detail =
-                format!("{}, {} brokers, controller {}", answer.cluster_id, answer.brokers.len(), answer.controller_id);
+            let detail = format!(
+                "{}, {}, controller {}",
+                answer.cluster_id,
+                plural(answer.brokers.len(), "broker"),
+                answer.controller_id
+            );
             Step::new(DESCRIBE, "the cluster", Health::Ok, detail)
         }
         Err(error) => Step::failed(DESCRIBE, "the cluster", &error),
@@ -41,32 +46,33 @@ pub(super) async fn permissions(cluster: &Cluster) -> Vec<Step> {
     steps
 }
 
-/// How many topics this client sees, and what it may do with them.
+/// Reports how many topics the client can see, read and write.
 async fn topics(cluster: &Cluster) -> Result<Step, ClientError> {
     let request = MetadataRequest { topics: None, include_topic_authorized_operations: true, ..Default::default() };
     let topics = cluster.request(Target::Any, &request).await?.topics;
     let count = topics.len();
     if count == 0 {
-        // A broker leaves out what it does not let us see.
-        return Ok(Step::new(LIST, "the cluster", Health::Warning, "0 topics are visible")
-            .with_hint("a cluster without topics looks like this, and so does a principal without Describe on any"));
+        // Brokers omit topics that the client is not authorized to describe.
+        return Ok(Step::new(LIST, "the cluster", Health::Warning, "no topics are visible")
+            .with_hint("either the cluster has no topics, or this principal lacks Describe on all of them"));
     }
     let rights: Vec<Rights> = topics.iter().filter_map(|t| Rights::told(t.topic_authorized_operations)).collect();
     let with = |operation| rights.iter().filter(|rights| rights.allow(operation)).count();
     let (read, written) = (with(Operation::Read), with(Operation::Write));
+    let visible = plural(count, "topic");
     let detail = match rights.len() {
-        0 => format!("{count} topics are visible"),
-        _ if read == count && written == count => format!("{count} topics are visible, and may be read and written"),
-        _ => format!("{count} topics are visible, {read} may be read, {written} may be written"),
+        0 => format!("{visible} visible"),
+        _ if read == count && written == count => format!("{visible} visible, all readable and writable"),
+        _ => format!("{visible} visible, {read} readable, {written} writable"),
     };
     if rights.is_empty() || read + written > 0 {
         return Ok(Step::new(LIST, "the cluster", Health::Ok, detail));
     }
     Ok(Step::new(LIST, "the cluster", Health::Warning, detail)
-        .with_hint("this principal lacks Read and Write on every topic; --topic NAME says more of one"))
+        .with_hint("this principal lacks Read and Write on every topic; use --topic NAME for details of one topic"))
 }
 
-/// Whether a topic can be read, and written if that is asked for.
+/// Checks that a topic can be read, and written if `write` is set.
 pub(super) async fn topic(cluster: &Cluster, name: &str, write: bool) -> Vec<Step> {
     let mut steps: Vec<Step> = rights::on_topic(cluster, name, write).await.into_iter().collect();
     if steps.iter().any(|step| step.health == Health::Failed) {
@@ -85,7 +91,7 @@ pub(super) async fn topic(cluster: &Cluster, name: &str, write: bool) -> Vec<Ste
     steps
 }
 
-/// How long to wait for a record to read.
+/// Maximum time to wait for a record.
 const PATIENCE: Duration = Duration::from_secs(3);
 
 async fn fetch(cluster: &Cluster, name: &str) -> Result<String, ClientError> {
@@ -108,9 +114,9 @@ async fn fetch(cluster: &Cluster, name: &str) -> Result<String, ClientError> {
             filled.push((at.clone(), StartAt::Offset(end - 1)));
         }
     }
-    let count = all.len();
+    let count = plural(all.len(), "partition");
     if filled.is_empty() {
-        return Ok(format!("{count} partitions, and no record in them"));
+        return Ok(format!("{count}, no records"));
     }
     let config = ConsumerConfig { auto_commit: None, ..ConsumerConfig::default() };
     let asked = filled.len();
@@ -121,14 +127,14 @@ async fn fetch(cluster: &Cluster, name: &str) -> Result<String, ClientError> {
             consumer.poll(Duration::from_millis(500)).await?.iter().map(|records| records.raw().len()).sum::<usize>();
     }
     Ok(match bytes {
-        // The last offset may be a marker of a transaction, or compacted away.
-        0 => format!("{count} partitions, {asked} with offsets, and no record at their ends"),
-        bytes => format!("{count} partitions, read {bytes} bytes at the ends"),
+        // The last offset may be a transaction marker, or removed by compaction.
+        0 => format!("{count}, {asked} non-empty, no record at the last offset"),
+        bytes => format!("{count}, read {bytes} bytes from the end"),
     })
 }
 
 async fn produce(cluster: &Cluster, name: &str) -> Result<String, ClientError> {
-    // Without the wait for a topic that is created when it is asked for: it is there, or the fetch has failed.
+    // Do not wait for auto-creation: if the topic does not exist, the fetch has already failed.
     cluster.topic(name, false).await?;
     let mut producer = Producer::new(cluster.clone(), ProducerConfig::default());
     let record = ProducerRecord {

@@ -1,4 +1,4 @@
-//! From a name to a broker that answers: DNS, TCP, TLS, SASL, ApiVersions.
+//! Connects to one address step by step: DNS, TCP, TLS, SASL, ApiVersions.
 
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -9,16 +9,17 @@ use super::{Health, Step};
 use crate::health::{self, Level, certificates};
 use logbus_client::security::{Sasl, SaslFailure, Shown, host_of};
 use logbus_client::{ClientConfig, ClientError, Connection, Security};
+use logbus_model::plural;
 use logbus_model::{ErrorCode, TimestampMs};
 use logbus_wire::messages::sasl_handshake::SaslHandshakeRequest;
 
-/// Brokers take tokens that are so far off by their clocks (`sasl.oauthbearer.clock.skew.seconds`).
+/// Clock skew that brokers allow for tokens (`sasl.oauthbearer.clock.skew.seconds`).
 const SKEW_MS: i64 = 30_000;
 
-/// Takes the steps to one address; the connection, if a broker answered.
+/// Runs the steps for one address, and returns the connection if a broker responded.
 ///
 /// # Errors
-/// What the last step failed with; nothing where there was no connection to begin with.
+/// The error of the last step, or `None` if DNS or TCP failed.
 pub(super) async fn reach(
     address: &str,
     config: &ClientConfig,
@@ -28,15 +29,16 @@ pub(super) async fn reach(
     let socket = tcp(address, &found, config.connect_timeout, steps).await.ok_or(None)?;
     let mut shown = None;
     if let Some(tls) = &config.security.tls {
-        // The connection below tells of a failure better: it takes a second look at what the listener speaks.
+        // Ignore failures here. `Connection::open` below explains them better, because it probes the listener's
+        // protocol.
         let shaken = tokio::time::timeout(config.connect_timeout, tls.connect(address, socket)).await;
         shown = shaken.ok().and_then(Result::ok).map(|stream| Shown::on(&stream));
     } else {
-        // A server that takes one connection at a time is not to wait for this one.
+        // Do not block a server that accepts one connection at a time.
         drop(socket);
     }
     let opened = Connection::open(address, config).await;
-    // A listener that wants a certificate of the client says so only after the handshake.
+    // A listener that requires a client certificate reports that only after the handshake.
     if !matches!(opened, Err(ClientError::Tls { .. })) {
         steps.extend(shown.map(|shown| describe(address, &shown)));
     }
@@ -48,7 +50,7 @@ pub(super) async fn reach(
                 steps.push(Step::new("sasl", address, Health::Ok, detail));
             }
             let count = connection.versions().ranges.len();
-            steps.push(Step::new("api-versions", address, Health::Ok, format!("{count} requests are spoken")));
+            steps.push(Step::new("api-versions", address, Health::Ok, format!("{} supported", plural(count, "API"))));
             Ok(connection)
         }
         Err(error) => {
@@ -63,8 +65,8 @@ pub(super) async fn reach(
                     of_token(failed, sasl).await
                 }
                 (ClientError::TimedOut { .. }, _) => failed.with_hint(
-                    "it takes connections and answers nobody: a node that has not joined its cluster does so. On its \
-                     machine, `logbus doctor --node server.properties` says what keeps it out",
+                    "it accepts connections but does not respond, as a node does that has not joined its cluster. \
+                     Run `logbus doctor --node server.properties` on its machine to find out why",
                 ),
                 _ => failed,
             });
@@ -73,7 +75,7 @@ pub(super) async fn reach(
     }
 }
 
-/// Adds what the clock of this machine says of a token that was refused.
+/// Adds a clock diagnosis to the step for a rejected token.
 async fn of_token(failed: Step, sasl: &Sasl) -> Step {
     let Some(token) = sasl.token().await else { return failed };
     let wrong = token_time(token.issued.map(|at| at.0), token.expires.0, TimestampMs::now().0);
@@ -83,37 +85,39 @@ async fn of_token(failed: Step, sasl: &Sasl) -> Step {
     }
 }
 
-/// What is wrong with the times of a token, in milliseconds, and what helps.
+/// Returns a problem with a token's times, and a hint. All times are in milliseconds.
 fn token_time(issued: Option<i64>, expires: i64, now: i64) -> Option<(String, &'static str)> {
     let time = |ms: i64| humantime::format_duration(Duration::from_secs(ms.unsigned_abs() / 1000));
     if expires <= now {
-        let why = format!("by the clock of this machine the token ended {} ago", time(now - expires));
-        return Some((why, "get a new token, or set the clock: `timedatectl` shows whether it is synchronized"));
+        let why = format!("the token expired {} ago, according to this machine's clock", time(now - expires));
+        return Some((why, "get a new token, or correct the clock: `timedatectl` shows whether it is synchronized"));
     }
     let early = issued.map(|issued| issued - now).filter(|early| *early > SKEW_MS)?;
-    let why = format!("by the clock of this machine the token is made in {}", time(early));
+    let why = format!("the token's issue time is {} in the future, according to this machine's clock", time(early));
     Some((
         why,
-        "one of the clocks is wrong, this one or the provider's: `timedatectl` shows whether it is synchronized",
+        "this machine's clock or the token provider's clock is wrong: `timedatectl` shows whether a clock is \
+         synchronized",
     ))
 }
 
-/// Whether a listener hung up because it wants a login and this client has none.
+/// Returns a failed step if a listener requires SASL and this client is not configured for it.
 pub(super) async fn wanted_login(config: &ClientConfig) -> Option<Step> {
     if config.security.sasl.is_some() {
         return None;
     }
     for address in &config.bootstrap {
         let Ok(connection) = Connection::open(address, config).await else { continue };
-        // No listener has a mechanism of this name; one with logins says which it has.
+        // No listener supports this mechanism, so a SASL listener responds with the ones that it does support.
         let Ok(answer) = connection.send(&SaslHandshakeRequest { mechanism: "NONE".into() }).await else { continue };
         if answer.error_code == ErrorCode::UnsupportedSaslMechanism.code() {
             let Security { tls, .. } = &config.security;
             let protocol = if tls.is_some() { "SASL_SSL" } else { "SASL_PLAINTEXT" };
             let known = answer.mechanisms.join(", ");
-            let detail = format!("the listener wants a login by {known}, and this client has none");
+            let detail =
+                format!("the listener requires SASL authentication ({known}), but this client has no credentials");
             return Some(Step::new("sasl", address, Health::Failed, detail).with_hint(format!(
-                "set security.protocol={protocol}, sasl.mechanism and sasl.jaas.config in the file of --command-config"
+                "set security.protocol={protocol}, sasl.mechanism and sasl.jaas.config in the --command-config file"
             )));
         }
     }
@@ -128,7 +132,7 @@ async fn dns(address: &str, patience: Duration, steps: &mut Vec<Step>) -> Option
         Ok(Err(error)) => {
             Err(error.to_string().trim_start_matches("failed to lookup address information: ").to_owned())
         }
-        Err(_) => Err(format!("no answer within {}", humantime::format_duration(patience))),
+        Err(_) => Err(format!("no response within {}", humantime::format_duration(patience))),
     };
     match found {
         Ok(found) if !found.is_empty() => {
@@ -140,8 +144,9 @@ async fn dns(address: &str, patience: Duration, steps: &mut Vec<Step>) -> Option
             let why = other.err().unwrap_or_else(|| "the name has no address".to_owned());
             let error = ClientError::Unreachable { tried: vec![(address.to_owned(), why.to_lowercase())] };
             let step = Step::failed("dns", host, &error);
-            steps
-                .push(step.with_hint(format!("is the name right? `getent hosts {host}` asks this machine's resolver")));
+            steps.push(
+                step.with_hint(format!("check the host name: `getent hosts {host}` queries this machine's resolver")),
+            );
             None
         }
     }
@@ -166,9 +171,9 @@ async fn tcp(address: &str, found: &[SocketAddr], patience: Duration, steps: &mu
         }
     }
     let hint = if why == "connection refused" {
-        "nothing listens there: is the broker up, and is it the right port?"
+        "nothing is listening on this port: check that the broker is running and that the port is correct"
     } else {
-        "a firewall that drops packets looks like this; is the host up?"
+        "a firewall may be dropping packets; also check that the host is up"
     };
     let error = ClientError::Unreachable { tried: vec![(address.to_owned(), why)] };
     steps.push(Step::failed("tcp", address, &error).with_hint(hint));
@@ -193,8 +198,10 @@ fn describe(address: &str, shown: &Shown) -> Step {
         Level::Ok | Level::Unknown => return Step::new("tls", address, Health::Ok, detail),
     };
     let words = certificates::words(first, now);
-    Step::new("tls", address, health, format!("{words}; {detail}"))
-        .with_hint("give the broker a new certificate: with the file of ssl.keystore.location replaced, a logbus broker shows the new one within seconds")
+    Step::new("tls", address, health, format!("{words}; {detail}")).with_hint(
+        "renew the broker's certificate: a logbus broker reloads the file at ssl.keystore.location within \
+             seconds after you replace it",
+    )
 }
 
 #[cfg(test)]
@@ -202,14 +209,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_token_is_late_or_early_by_the_clock_of_this_machine() {
+    fn detects_expired_and_future_tokens_by_the_local_clock() {
         let said = |issued, expires| token_time(issued, expires, 1_000_000).map(|(why, _)| why);
         assert_eq!(said(Some(900_000), 2_000_000), None);
         assert_eq!(said(None, 2_000_000), None);
-        assert_eq!(said(Some(1_030_000), 2_000_000), None, "brokers let that pass");
-        let early = "by the clock of this machine the token is made in 10m";
+        assert_eq!(said(Some(1_030_000), 2_000_000), None, "within the allowed clock skew");
+        let early = "the token's issue time is 10m in the future, according to this machine's clock";
         assert_eq!(said(Some(1_600_000), 2_000_000).as_deref(), Some(early));
-        let late = "by the clock of this machine the token ended 5m ago";
+        let late = "the token expired 5m ago, according to this machine's clock";
         assert_eq!(said(Some(0), 700_000).as_deref(), Some(late));
     }
 }

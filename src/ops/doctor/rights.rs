@@ -1,4 +1,4 @@
-//! What the principal behind a connection may do, as the brokers tell it (KIP-430), and which permission it lacks.
+//! Checks the principal's authorized operations, as brokers report them (KIP-430), and names the missing ones.
 
 use super::{Health, Step};
 use crate::acls::{Operation, ResourceType};
@@ -8,18 +8,18 @@ use logbus_wire::messages::describe_groups::DescribeGroupsRequest;
 use logbus_wire::messages::metadata::{MetadataRequest, MetadataRequestTopic};
 
 const STEP: &str = "permissions";
-/// The last version of DescribeGroups that tells the permissions on a group which nobody has joined yet.
+/// Last DescribeGroups version that returns authorized operations for a group that does not exist yet.
 const OF_ANY_GROUP: i16 = 5;
 
-/// Operations as the bits of one number.
+/// A bit set of ACL operations.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Rights(i32);
 
 impl Rights {
-    /// None at all.
+    /// The empty set.
     const NONE: Rights = Rights(0);
 
-    /// What a broker tells; brokers that do not, leave the lowest number there.
+    /// Parses the protocol field. Returns `None` for `i32::MIN`, which means that the broker omitted it.
     pub(super) fn told(bits: i32) -> Option<Rights> {
         (bits != i32::MIN).then_some(Rights(bits))
     }
@@ -41,9 +41,9 @@ fn words(operations: &[Operation]) -> String {
     operations.iter().map(|operation| operation.word()).collect::<Vec<_>>().join(", ")
 }
 
-/// What may be done to the cluster as a whole. Clients that produce and consume need nothing of it.
+/// Checks the operations on the cluster resource. Producers and consumers need none of them.
 pub(super) fn on_cluster(rights: Rights) -> Step {
-    // What only brokers do is nothing to miss.
+    // Only brokers need ClusterAction.
     let of_clients = ResourceType::Cluster.operations().iter().copied().filter(|o| *o != Operation::ClusterAction);
     let missing = rights.lacking(&of_clients.collect::<Vec<_>>());
     if missing.is_empty() {
@@ -51,10 +51,10 @@ pub(super) fn on_cluster(rights: Rights) -> Step {
     }
     let detail = format!("this principal lacks {} on the cluster", words(&missing));
     Step::new(STEP, "the cluster", Health::Warning, detail)
-        .with_hint("who administers the cluster needs them, who produces and consumes does not")
+        .with_hint("only cluster administrators need these; producers and consumers do not")
 }
 
-/// What has to be allowed on one thing, and is or is not. `who` is the principal, where it is known.
+/// Checks that the `needed` operations are allowed on one resource. `principal` is `None` if it is unknown.
 fn on(kind: ResourceType, name: &str, rights: Rights, needed: &[Operation], who: Option<&str>) -> Step {
     let word = kind.word().to_lowercase();
     let subject = format!("{word} {name}");
@@ -62,7 +62,7 @@ fn on(kind: ResourceType, name: &str, rights: Rights, needed: &[Operation], who:
     if missing.is_empty() {
         return Step::new(STEP, &subject, Health::Ok, format!("{} allowed", words(needed)));
     }
-    // What may be read or written may be described.
+    // Read and Write imply Describe.
     let mut entries: Vec<Operation> = missing.iter().copied().filter(|o| *o != Operation::Describe).collect();
     if entries.is_empty() {
         entries.push(Operation::Describe);
@@ -74,18 +74,20 @@ fn on(kind: ResourceType, name: &str, rights: Rights, needed: &[Operation], who:
     let add = command("acls add").option("--allow", who).option("--operation", listed);
     let explain = command("acls explain").option("--principal", who).option("--operation", entries[0].typed());
     let hint = format!(
-        "whoever administers the cluster grants it: `{add}`; where that does not help, `{explain}` says whether one denies it"
+        "a cluster administrator can grant this with `{add}`; if that does not help, `{explain}` shows whether an \
+         ACL denies it"
     );
     let detail = format!("this principal lacks {} on {subject}", words(&missing));
     Step::new(STEP, &subject, Health::Failed, detail).with_hint(hint)
 }
 
-/// The principal that a login leads to. The name that a certificate stands for is the broker's to say.
+/// Returns the SASL principal. Only the broker knows which principal a certificate maps to.
 fn principal(cluster: &Cluster) -> Option<String> {
     cluster.config().security.sasl.as_ref()?.user().map(|user| format!("User:{user}"))
 }
 
-/// Whether a topic may be read, and written where that is wanted; `None` when there is no such topic, or nobody tells.
+/// Checks that a topic may be read, and written if `write` is set. Returns `None` if the topic does not exist or the
+/// broker does not report its authorized operations.
 pub(super) async fn on_topic(cluster: &Cluster, name: &str, write: bool) -> Option<Step> {
     let wanted = MetadataRequestTopic { name: Some(name.to_owned()), ..Default::default() };
     let request = MetadataRequest {
@@ -96,7 +98,7 @@ pub(super) async fn on_topic(cluster: &Cluster, name: &str, write: bool) -> Opti
     };
     let topic = cluster.request(Target::Any, &request).await.ok()?.topics.into_iter().next()?;
     let rights = match ErrorCode::from_code(topic.error_code) {
-        // A topic that may not be described is not told from one that is not there.
+        // Without Describe, brokers do not reveal whether the topic exists.
         ErrorCode::TopicAuthorizationFailed => Rights::NONE,
         ErrorCode::UnknownTopicOrPartition => return None,
         _ => Rights::told(topic.topic_authorized_operations)?,
@@ -106,7 +108,7 @@ pub(super) async fn on_topic(cluster: &Cluster, name: &str, write: bool) -> Opti
     Some(on(ResourceType::Topic, name, rights, needed, principal(cluster).as_deref()))
 }
 
-/// Whether a client may consume as a member of a group, which need not be there yet.
+/// Checks that the client may consume as a member of a group. The group need not exist yet.
 pub(super) async fn on_group(cluster: &Cluster, name: &str) -> Step {
     let request = DescribeGroupsRequest { groups: vec![name.to_owned()], include_authorized_operations: true };
     let told = match cluster.request_up_to(Target::Group(name), &request, OF_ANY_GROUP).await {
@@ -118,7 +120,9 @@ pub(super) async fn on_group(cluster: &Cluster, name: &str) -> Step {
         None | Some((ErrorCode::GroupAuthorizationFailed, _)) => Rights::NONE,
         Some((ErrorCode::None, bits)) => match Rights::told(bits) {
             Some(rights) => rights,
-            None => return Step::new(STEP, &format!("group {name}"), Health::Ok, "the broker does not tell them"),
+            None => {
+                return Step::new(STEP, &format!("group {name}"), Health::Ok, "the broker does not report permissions");
+            }
         },
         Some((code, _)) => {
             let error = ClientError::refused(format!("cannot describe group {name}"), code, None);
@@ -138,7 +142,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_missing_is_named_with_the_command_that_grants_it() {
+    fn names_missing_permissions_and_the_command_that_grants_them() {
         let step = on(
             ResourceType::Topic,
             "clicks",
@@ -158,7 +162,7 @@ mod tests {
     }
 
     #[test]
-    fn what_only_brokers_do_is_not_missed() {
+    fn cluster_action_is_not_reported_as_missing() {
         let mut all = ResourceType::Cluster.operations().to_vec();
         all.retain(|operation| *operation != Operation::ClusterAction);
         assert_eq!(on_cluster(rights(&all)).health, Health::Ok);

@@ -1,19 +1,20 @@
-//! Settings that let a cluster start, and hurt later: how many replicas writes wait for, and a topic for groups that cannot
-//! be made.
+//! Finds configs that let a cluster start but cause failures later: `min.insync.replicas`, and an offsets topic that
+//! cannot be created.
 
 use super::{Checkup, Health, Step};
 use crate::configs::{self, Resource};
 use crate::{health, in_sync};
 use logbus_client::{Cluster, Metadata, Topic};
+use logbus_model::plural;
 use logbus_model::{OFFSETS_TOPIC, SuggestedCommand};
 
 const STEP: &str = "settings";
 const MIN_ISR: &str = "min.insync.replicas";
 const OFFSETS_REPLICAS: &str = "offsets.topic.replication.factor";
-/// Topics that are named before the rest is only counted.
+/// Maximum number of topics to name. The rest are counted.
 const NAMED: usize = 3;
 
-/// Looks at what the cluster tells of its settings; what it does not tell is not judged.
+/// Checks the configs that the cluster reports, and skips the others.
 pub(super) async fn look(cluster: &Cluster, metadata: &Metadata, checkup: &Checkup) -> Vec<Step> {
     let mut steps = Vec::new();
     if let Some(min_isrs) = health::min_isrs(cluster, metadata).await {
@@ -30,7 +31,7 @@ pub(super) async fn look(cluster: &Cluster, metadata: &Metadata, checkup: &Check
     steps
 }
 
-/// Topics for which `min.insync.replicas` asks for more than it can have.
+/// Finds topics that do not meet `min.insync.replicas`, or that cannot lose a replica.
 fn in_sync_replicas(topics: &[(&Topic, usize)]) -> Option<Step> {
     let mut shut = Vec::new();
     let mut tight = Vec::new();
@@ -38,11 +39,14 @@ fn in_sync_replicas(topics: &[(&Topic, usize)]) -> Option<Step> {
         let replicas = topic.partitions.iter().map(|p| p.replicas.len()).min().unwrap_or_default();
         let refuses = |p: &&logbus_client::Partition| p.isr.len() < in_sync::needed(*min_isr, p.replicas.len());
         let refusing = topic.partitions.iter().filter(refuses).count();
-        let words = format!("{MIN_ISR}={min_isr} of {} with {replicas} replicas", topic.name);
+        let words = format!("{} has {MIN_ISR}={min_isr} and {}", topic.name, plural(replicas, "replica"));
         if refusing > 0 {
             shut.push((
                 topic,
-                format!("{words}: {refusing} of {} partitions take no acks=all", topic.partitions.len()),
+                format!(
+                    "{words}: acks=all is rejected on {refusing} of {}",
+                    plural(topic.partitions.len(), "partition")
+                ),
             ));
         } else if *min_isr > replicas || *min_isr == replicas && replicas > 1 {
             tight.push((topic, words));
@@ -57,19 +61,22 @@ fn in_sync_replicas(topics: &[(&Topic, usize)]) -> Option<Step> {
     };
     let hint = |topic: &Topic, replicas: usize| {
         let set = SuggestedCommand::new("configs set").option("--topic", &topic.name);
-        format!("`{}` leaves one to spare", set.arg(format!("{MIN_ISR}={}", replicas.max(2) - 1)))
+        format!("`{}` allows one replica to be down", set.arg(format!("{MIN_ISR}={}", replicas.max(2) - 1)))
     };
     let replicas = |topic: &Topic| topic.partitions.iter().map(|p| p.replicas.len()).min().unwrap_or_default();
     if let Some((first, _)) = shut.first() {
-        let hint = format!("`{}` shows which replicas are out, and why", SuggestedCommand::new("isr").arg(&first.name));
+        let hint = format!(
+            "`{}` shows which replicas are out of sync, and why",
+            SuggestedCommand::new("isr").arg(&first.name)
+        );
         return Some(Step::new(STEP, "topics", Health::Failed, listed(&shut)).with_hint(hint));
     }
     let (first, _) = tight.first()?;
-    let detail = format!("{}: writes with acks=all stop with the first broker that is away", listed(&tight));
+    let detail = format!("{}: writes with acks=all fail as soon as one broker is down", listed(&tight));
     Some(Step::new(STEP, "topics", Health::Warning, detail).with_hint(hint(first, replicas(first))))
 }
 
-/// `offsets.topic.replication.factor` of whichever broker comes first; `None` where it is not told.
+/// Returns `offsets.topic.replication.factor` of the first broker, or `None` if it cannot be read.
 async fn offsets_replicas(cluster: &Cluster, metadata: &Metadata) -> Option<usize> {
     let id = metadata.brokers.keys().next()?;
     let described = configs::describe(cluster, &[Resource::broker(Some(*id))], false).await.ok()?;
@@ -77,17 +84,17 @@ async fn offsets_replicas(cluster: &Cluster, metadata: &Metadata) -> Option<usiz
     entries.iter().find(|entry| entry.name == OFFSETS_REPLICAS)?.value.as_ref()?.parse().ok()
 }
 
-/// Groups keep their offsets in a topic that is made with the first of them, if there are brokers enough.
+/// Checks that there are enough brokers for the offsets topic, which is created when the first group needs it.
 fn topic_of_groups(replicas: usize, brokers: usize) -> Option<Step> {
     if replicas <= brokers {
         return None;
     }
     let detail = format!(
-        "no consumer can join a group: {OFFSETS_REPLICAS}={replicas}, and {brokers} {}",
-        if brokers == 1 { "broker serves" } else { "brokers serve" }
+        "no consumer can join a group: {OFFSETS_REPLICAS}={replicas}, but only {brokers} {}",
+        if brokers == 1 { "broker is available" } else { "brokers are available" }
     );
     Some(Step::new(STEP, "groups", Health::Failed, detail).with_hint(format!(
-        "start more brokers, or set {OFFSETS_REPLICAS}={brokers} in the file of every broker, and restart them"
+        "start more brokers, or set {OFFSETS_REPLICAS}={brokers} in every broker's config file and restart them"
     )))
 }
 
@@ -116,22 +123,22 @@ mod tests {
     }
 
     #[test]
-    fn writes_that_wait_for_every_replica_are_a_warning_and_those_that_are_refused_a_failure() {
+    fn warns_without_a_spare_replica_and_fails_below_min_isr() {
         assert_eq!(judged(&[1, 2, 3], &[1, 2, 3], 2), None);
         assert_eq!(judged(&[1], &[1], 1), None);
-        let spare = |n| format!("`logbus configs set --topic t min.insync.replicas={n}` leaves one to spare");
+        let spare = |n| format!("`logbus configs set --topic t min.insync.replicas={n}` allows one replica to be down");
         assert_eq!(judged(&[1, 2, 3], &[1, 2, 3], 3), Some((Health::Warning, spare(2))));
         assert_eq!(judged(&[1, 2], &[1, 2], 3), Some((Health::Warning, spare(1))));
         assert_eq!(judged(&[1, 2, 3], &[1], 2).map(|(health, _)| health), Some(Health::Failed));
     }
 
     #[test]
-    fn groups_need_as_many_brokers_as_their_topic_has_replicas() {
+    fn offsets_topic_needs_enough_brokers() {
         assert!(topic_of_groups(3, 3).is_none());
         let step = topic_of_groups(3, 1).unwrap();
         assert_eq!(
             step.detail,
-            "no consumer can join a group: offsets.topic.replication.factor=3, and 1 broker serves"
+            "no consumer can join a group: offsets.topic.replication.factor=3, but only 1 broker is available"
         );
     }
 }

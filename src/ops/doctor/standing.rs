@@ -1,4 +1,4 @@
-//! Whether somebody leads the cluster, who of it is missing, and whether its clock is this machine's.
+//! Checks for an active controller, fenced brokers and clock skew.
 
 use std::time::Duration;
 
@@ -9,16 +9,16 @@ use crate::{OpsError, quorum};
 use logbus_client::Cluster;
 use logbus_model::TimestampMs;
 
-/// So far apart clocks make tokens fail (`sasl.oauthbearer.clock.skew.seconds`).
+/// Clock skew at which token validation fails (`sasl.oauthbearer.clock.skew.seconds`).
 const APART_MS: i64 = 30_000;
 
-/// Asks for what no single broker answers for.
+/// Runs the cluster-wide checks.
 pub(super) async fn look(cluster: &Cluster) -> Vec<Step> {
     const CONTROLLER: &str = "controller";
     let who = match Evidence::leader_now(cluster).await {
-        Ok(Ok(leader)) => leader.map_or_else(|| "one is active".to_owned(), |id| format!("{id} is active")),
+        Ok(Ok(leader)) => leader.map_or_else(|| "a controller is active".to_owned(), |id| format!("{id} is active")),
         Ok(Err(why)) => {
-            let hint = "`logbus quorum describe` shows who has a vote; more than half of them have to be up";
+            let hint = "`logbus quorum describe` lists the voters; a majority of them must be running";
             return vec![Step::new(CONTROLLER, "the cluster", Health::Failed, why).with_hint(hint)];
         }
         Err(OpsError::Client(error)) => return vec![Step::failed(CONTROLLER, "the cluster", &error)],
@@ -28,8 +28,9 @@ pub(super) async fn look(cluster: &Cluster) -> Vec<Step> {
     if let Ok(known) = cluster::nodes(cluster, Side::Brokers, true).await {
         steps.extend(known.nodes.iter().filter(|node| node.fenced).map(|node| {
             let subject = format!("broker {} at {}", node.id, node.address());
-            Step::new("brokers", &subject, Health::Warning, "it is registered, and does not serve").with_hint(
-                "is it up? On its machine, `logbus doctor --node server.properties` says what keeps it from the others",
+            Step::new("brokers", &subject, Health::Warning, "it is registered but fenced").with_hint(
+                "check that it is running; on its machine, `logbus doctor --node server.properties` shows why it \
+                 cannot join the cluster",
             )
         }));
     }
@@ -42,18 +43,19 @@ pub(super) async fn look(cluster: &Cluster) -> Vec<Step> {
     steps
 }
 
-/// Holds the time that a controller told against that between question and answer.
+/// Compares the controller's clock with the local time between request and response.
 fn clock(controller: i32, theirs: i64, asked: i64, answered: i64) -> Step {
-    // It was read somewhere between the two.
+    // The controller read its clock at some point between the two.
     let ahead = if theirs < asked { theirs - asked } else { (theirs - answered).max(0) };
     let subject = format!("controller {controller}");
     if ahead.abs() < APART_MS {
-        return Step::new("clock", &subject, Health::Ok, "its clock and this machine's are together");
+        return Step::new("clock", &subject, Health::Ok, "its clock matches this machine's");
     }
     let time = humantime::format_duration(Duration::from_secs(ahead.unsigned_abs() / 1000));
     let way = if ahead > 0 { "ahead of" } else { "behind" };
     Step::new("clock", &subject, Health::Warning, format!("its clock is {time} {way} this machine's")).with_hint(
-        "tokens and certificates fail by it, and records get wrong times: `timedatectl` shows who is not synchronized",
+        "clock skew can invalidate tokens and certificates, and gives records wrong timestamps: `timedatectl` shows \
+         which machine is not synchronized",
     )
 }
 
@@ -62,10 +64,10 @@ mod tests {
     use super::*;
 
     #[test]
-    fn clocks_are_apart_when_no_time_on_the_way_explains_it() {
+    fn clock_skew_excludes_the_round_trip_time() {
         let said = |theirs| clock(1, theirs, 1_000_000, 1_040_000).detail;
         for together in [1_000_000, 1_040_000, 1_069_000, 971_000] {
-            assert_eq!(said(together), "its clock and this machine's are together");
+            assert_eq!(said(together), "its clock matches this machine's");
         }
         assert_eq!(said(1_340_000), "its clock is 5m ahead of this machine's");
         assert_eq!(said(940_000), "its clock is 1m behind this machine's");

@@ -1,5 +1,4 @@
-//! When the certificates end that brokers show, and from when on that is worth a word. Seen in the handshake, so that it
-//! is told of any cluster.
+//! Checks the expiry of broker certificates. They are read from the TLS handshake, so this works on any cluster.
 
 use std::time::Duration;
 
@@ -8,27 +7,28 @@ use tokio::task::JoinSet;
 use super::Level;
 use logbus_client::security::{Certificate, CertificateProblem, TlsFailure, moment};
 use logbus_client::{Broker, Cluster};
+use logbus_model::plural;
 use logbus_model::{SortRows as _, TimestampMs};
 
-/// So long before its end a certificate is worth a warning.
+/// Default time before expiry at which a certificate causes a warning.
 pub const SOON: Duration = Duration::from_secs(14 * DAY as u64);
-/// What ends within a day is as good as over: whoever could replace it may be asleep.
+/// A certificate that expires within a day fails the check, because nobody may be available to renew it in time.
 const DAY: i64 = 24 * 3600;
-/// Certificates that live for days or hours are replaced late in their lives: they warn in the last quarter of it, and
-/// fail in the last tenth.
+/// Short-lived certificates are renewed late, so they warn only in the last quarter of their lifetime and fail in the
+/// last tenth.
 const LAST_PART: i64 = 4;
 const LAST_BIT: i64 = 10;
 
-/// What a broker showed.
+/// The certificate that a broker presented.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Seen {
     /// `node.id`.
     pub broker: i32,
-    /// Of its chain the certificate that ends first, or why there is no trust in it.
+    /// The certificate in its chain that expires first, or the reason why the chain is not trusted.
     pub certificate: Result<Certificate, CertificateProblem>,
 }
 
-/// How a certificate stands at `now`, in seconds since 1970.
+/// Classifies a certificate at `now`, in seconds since the Unix epoch.
 pub fn level(certificate: &Certificate, now: i64, soon: Duration) -> Level {
     let (left, lifetime) = (certificate.not_after - now, certificate.not_after - certificate.not_before);
     let soon = i64::try_from(soon.as_secs()).unwrap_or(i64::MAX);
@@ -41,19 +41,19 @@ pub fn level(certificate: &Certificate, now: i64, soon: Duration) -> Level {
     }
 }
 
-/// `CN=broker ends in 6 days, at 2026-12-29 00:00:00Z`.
+/// Describes the expiry: `CN=broker expires in 6 days, at 2026-12-29 00:00:00Z`.
 pub fn words(certificate: &Certificate, now: i64) -> String {
     let (subject, left) = (&certificate.subject, certificate.not_after - now);
     let at = moment(certificate.not_after);
     match left {
-        ..=0 => format!("{subject} ended at {at}"),
-        left if left < 2 * DAY => format!("{subject} ends in {} hours, at {at}", left / 3600),
-        left => format!("{subject} ends in {} days, at {at}", left / DAY),
+        ..=0 => format!("{subject} expired at {at}"),
+        left if left < 2 * DAY => format!("{subject} expires in {}, at {at}", plural(left / 3600, "hour")),
+        left => format!("{subject} expires in {} days, at {at}", left / DAY),
     }
 }
 
-/// Looks at the certificate of every broker; none where the cluster is reached without TLS. Whoever does not answer is
-/// told of elsewhere.
+/// Fetches the certificate of every broker, or returns `None` without TLS. Unreachable brokers are reported by another
+/// check.
 pub(super) async fn look(cluster: &Cluster, brokers: impl Iterator<Item = Broker>) -> Option<Vec<Seen>> {
     let config = cluster.config();
     let tls = config.security.tls.as_ref()?;
@@ -74,7 +74,7 @@ pub(super) async fn look(cluster: &Cluster, brokers: impl Iterator<Item = Broker
     Some(seen)
 }
 
-/// Now, as certificates count.
+/// Returns the current time in seconds since the Unix epoch.
 pub fn now() -> i64 {
     TimestampMs::now().0.div_euclid(1000)
 }
@@ -95,7 +95,7 @@ mod tests {
     }
 
     #[test]
-    fn two_weeks_warn_and_a_day_fails() {
+    fn warns_two_weeks_before_expiry_and_fails_one_day_before() {
         let yearly = certificate(0, 365 * DAY);
         let at = |left: i64| level(&yearly, 365 * DAY - left, SOON);
         assert_eq!([at(15 * DAY), at(14 * DAY), at(14 * DAY - 1)], [Level::Ok, Level::Ok, Level::Warn]);
@@ -103,17 +103,17 @@ mod tests {
     }
 
     #[test]
-    fn a_certificate_that_lives_for_a_day_is_not_always_about_to_end() {
+    fn short_lived_certificates_use_a_fraction_of_their_lifetime() {
         let daily = certificate(0, DAY);
         let at = |hours: i64| level(&daily, DAY - hours * 3600, SOON);
         assert_eq!([at(24), at(7), at(5), at(2)], [Level::Ok, Level::Ok, Level::Warn, Level::Fail]);
     }
 
     #[test]
-    fn the_end_is_told_in_days_then_in_hours() {
+    fn expiry_is_shown_in_days_then_in_hours() {
         let told = |left| words(&certificate(0, 10 * DAY), 10 * DAY - left);
-        assert_eq!(told(6 * DAY), "CN=b ends in 6 days, at 1970-01-11 00:00:00Z");
-        assert_eq!(told(7200), "CN=b ends in 2 hours, at 1970-01-11 00:00:00Z");
-        assert_eq!(told(-1), "CN=b ended at 1970-01-11 00:00:00Z");
+        assert_eq!(told(6 * DAY), "CN=b expires in 6 days, at 1970-01-11 00:00:00Z");
+        assert_eq!(told(7200), "CN=b expires in 2 hours, at 1970-01-11 00:00:00Z");
+        assert_eq!(told(-1), "CN=b expired at 1970-01-11 00:00:00Z");
     }
 }

@@ -9,7 +9,7 @@ use logbus_model::SuggestedCommand;
 
 pub(super) const LAG_CHECK: &str = "consumer lag";
 
-/// What the measured lags leave out.
+/// The groups that the measured lags do not fully cover.
 #[derive(Debug, Default)]
 pub(super) struct LagGaps {
     /// Groups whose offsets, or the log end of one of whose partitions, could not be fetched.
@@ -29,7 +29,7 @@ pub(super) fn qualify_lag(check: &mut Check, gaps: &LagGaps) {
         (false, Some(group), n) => format!("{group} and {} more", n - 1),
     };
     if matches!(check.level, Level::Fail | Level::Warn) {
-        check.detail = format!("{}; a lower bound, the lag of {unknown} is unknown", check.detail);
+        check.detail = format!("{}; this is a lower bound, because the lag of {unknown} is unknown", check.detail);
     } else {
         (check.level, check.value, check.detail) = (Level::Unknown, None, format!("the lag of {unknown} is unknown"));
     }

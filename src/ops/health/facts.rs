@@ -1,4 +1,4 @@
-//! What the cluster says of itself.
+//! Collects the cluster state that the health checks evaluate.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
@@ -23,81 +23,82 @@ use logbus_model::{ErrorCode, SortRows as _, TimestampMs};
 use logbus_wire::messages::describe_configs::{DescribeConfigsRequest, DescribeConfigsResource};
 use logbus_wire::messages::metadata::MetadataRequest;
 
-/// Groups asked at once.
+/// Maximum number of groups per OffsetFetch request.
 const GROUPS_AT_ONCE: usize = 500;
-/// Topics whose settings are asked for at once.
+/// Maximum number of topics per DescribeConfigs request.
 const TOPICS_AT_ONCE: usize = 1_000;
-/// The setting that says how many replicas have to be in sync.
 const MIN_ISR: &str = "min.insync.replicas";
-/// Requests that a percentile is made of at least.
+/// Minimum number of requests for a latency percentile.
 const FEWEST_REQUESTS: usize = 20;
-/// Time between two looks at the ISRs.
+/// Minimum time between two ISR polls.
 const BETWEEN_LOOKS: Duration = Duration::from_secs(1);
-/// Of large clusters less often, so that looking is a fiftieth of the time: requests are timed meanwhile.
+/// Large clusters are polled less often, so that polling takes 1/50 of the time. It would otherwise distort the latency
+/// probe.
 const LOOKS_SHARE: u32 = 50;
 
-/// How far a group is behind on a topic.
+/// The lag of a group on one topic.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct GroupLag {
     /// The group.
     pub group: String,
     /// The topic.
     pub topic: String,
-    /// Records not read yet.
+    /// Number of records not yet consumed.
     pub lag: u64,
-    /// Whether it stands past the end of a partition, so that its lag says little.
+    /// Whether a committed offset is past the log end offset, which makes the lag unreliable.
     pub is_past_end: bool,
 }
 
-/// All that the checks need; `None` is what the cluster does not tell.
+/// The input of the checks. `None` means that the cluster does not report the value.
 #[derive(Debug, Default)]
 pub struct Facts {
-    /// Who answered, and who did not.
+    /// The nodes that responded, and those that did not.
     pub evidence: Evidence,
-    /// Brokers that do not serve, with what follows from it.
+    /// Unavailable brokers and their impact.
     pub causes: Vec<Cause>,
     /// Partitions without a leader, or whose leader does not respond.
     pub offline: Vec<At>,
-    /// Partitions with replicas out of sync, and which.
+    /// Under-replicated partitions, with their out-of-sync replicas.
     pub under_replicated: Vec<(At, Vec<i32>)>,
-    /// Partitions with fewer in sync than their topic asks; `None` when the settings are not told.
+    /// Partitions below `min.insync.replicas`. `None` if the topic configs cannot be read.
     pub under_min_isr: Option<Vec<At>>,
-    /// Brokers that are registered and do not serve.
+    /// Fenced brokers.
     pub fenced: Option<Vec<i32>>,
-    /// Brokers that serve.
+    /// Live brokers.
     pub live: Vec<i32>,
-    /// The quorum of the metadata log.
+    /// The metadata quorum.
     pub quorum: Option<Quorum>,
-    /// Directories of brokers that told.
+    /// Log directories of the brokers that responded.
     pub log_dirs: BTreeMap<i32, Vec<LogDirDescription>>,
-    /// Lags of groups; `None` when no broker told its groups.
+    /// Consumer lags. `None` if no broker listed its groups.
     pub lags: Option<Vec<GroupLag>>,
-    /// Partitions whose readers of committed records wait for a transaction; `None` when no broker tells.
+    /// Partitions where an open transaction blocks `read_committed` consumers. `None` if no broker reports them.
     pub held_back: Option<transactions::Answer>,
-    /// Times of requests by broker, in order, in milliseconds.
+    /// Sorted request latencies by broker, in milliseconds.
     pub request_ms: BTreeMap<i32, Vec<f64>>,
-    /// ISRs that changed while they were watched, each as often as it was seen to.
+    /// Partitions whose ISR changed during the sample, once for each observed change.
     pub isr_changes: Option<Vec<At>>,
-    /// When this was asked.
+    /// Time of collection, in milliseconds since the Unix epoch.
     pub now_ms: i64,
-    /// For how long they were watched.
+    /// Duration of the sample.
     pub watched: Duration,
-    /// Partitions that are being moved; `None` when the controller does not tell.
+    /// Partitions being reassigned. `None` if the controller does not report them.
     pub moving: Option<Vec<At>>,
-    /// By broker, the partitions that it is to lead, and how many of them others lead though it is in sync.
+    /// By broker: the number of partitions for which it is the in-sync preferred leader, and how many of them other
+    /// brokers lead.
     pub preferred: BTreeMap<i32, (usize, usize)>,
-    /// Bytes a second that each broker's logs grew by while they were watched.
+    /// Growth of each broker's logs during the sample, in bytes per second.
     pub growth: BTreeMap<i32, f64>,
-    /// Bytes a second that a broker's network carries.
+    /// A broker's network capacity in bytes per second.
     pub network: Option<u64>,
-    /// What brokers show in handshakes; `None` where the cluster is reached without TLS.
+    /// The brokers' certificates. `None` without TLS.
     pub certificates: Option<Vec<certificates::Seen>>,
 }
 
-/// Asks.
+/// Collects the facts.
 ///
 /// # Errors
-/// [`crate::OpsError`] when no broker answers.
+/// [`crate::OpsError`] if no broker responds.
 pub async fn gather(cluster: &Cluster, look: Look) -> Result<Facts> {
     Ok(gather_with_gaps(cluster, look).await?.0)
 }
@@ -109,7 +110,7 @@ pub(super) async fn gather_with_gaps(cluster: &Cluster, look: Look) -> Result<(F
     let live: Vec<i32> = first.brokers.keys().copied().collect();
     let is_led = evidence.is_led();
     let of_controller = async {
-        // Without one, both would be waited for in vain.
+        // Without an active controller, both requests would time out.
         if !is_led {
             return (None, None);
         }
@@ -128,7 +129,7 @@ pub(super) async fn gather_with_gaps(cluster: &Cluster, look: Look) -> Result<(F
         transactions::held_back(cluster, &led),
         certificates::look(cluster, first.brokers.values().cloned()),
     );
-    // By itself: beside the large answers above, a request would be timed with the reading of those.
+    // Probe separately, so that the latencies do not include parsing the large responses above.
     let left = look.sample.saturating_sub(begun.elapsed());
     let (request_ms, watched) = tokio::join!(probe(cluster, &live, left), async {
         if look.sample.is_zero() { Ok(None) } else { watch(cluster, &first, left).await.map(Some) }
@@ -172,8 +173,8 @@ pub(super) async fn gather_with_gaps(cluster: &Cluster, look: Look) -> Result<(F
     Ok((facts, gaps.unwrap_or_default()))
 }
 
-/// Looks at all ISRs again and again until the time is over: one that shrinks and grows again is the same at the end. The
-/// last look, and every change.
+/// Polls all ISRs for the duration of the sample, because an ISR that shrinks and expands again looks unchanged at the
+/// end. Returns the last metadata and every change.
 async fn watch(cluster: &Cluster, first: &Metadata, time: Duration) -> Result<(Metadata, Vec<At>)> {
     let (begun, mut changes) = (Instant::now(), Vec::new());
     let mut last: Option<Metadata> = None;
@@ -245,7 +246,7 @@ fn partitions(
     }
 }
 
-/// `min.insync.replicas` of every topic; that one setting and no other, as there may be many topics.
+/// Returns `min.insync.replicas` of every topic. Requests only this config, because there may be many topics.
 pub(crate) async fn min_isrs(cluster: &Cluster, metadata: &Metadata) -> Option<BTreeMap<String, usize>> {
     let names: Vec<&String> = metadata.topics.keys().collect();
     let mut found = BTreeMap::new();
@@ -262,7 +263,7 @@ pub(crate) async fn min_isrs(cluster: &Cluster, metadata: &Metadata) -> Option<B
         for one in cluster.request(Target::Any, &request).await.ok()?.results {
             match ErrorCode::from_code(one.error_code) {
                 ErrorCode::None => {}
-                // It was deleted while the others were read.
+                // The topic was deleted after it was listed.
                 ErrorCode::UnknownTopicOrPartition => continue,
                 _ => return None,
             }
@@ -273,7 +274,7 @@ pub(crate) async fn min_isrs(cluster: &Cluster, metadata: &Metadata) -> Option<B
     Some(found)
 }
 
-/// The ISRs that are not the same in both.
+/// Returns the partitions whose ISR differs between two snapshots.
 fn changed(first: &Metadata, second: &Metadata) -> Vec<At> {
     let mut changed = Vec::new();
     for topic in second.topics.values() {
@@ -288,7 +289,7 @@ fn changed(first: &Metadata, second: &Metadata) -> Vec<At> {
     changed
 }
 
-/// Times of small requests to every broker, one after the other, each broker beside the others.
+/// Measures the latency of small sequential requests, to all brokers concurrently.
 async fn probe(cluster: &Cluster, brokers: &[i32], sample: Duration) -> BTreeMap<i32, Vec<f64>> {
     let mut probes = JoinSet::new();
     for &id in brokers {
@@ -318,7 +319,7 @@ async fn probe(cluster: &Cluster, brokers: &[i32], sample: Duration) -> BTreeMap
     found
 }
 
-/// How far all groups are behind: what they committed, and one look at the ends of all that they read.
+/// Returns the lag of all groups, from their committed offsets and one lookup of the log end offsets.
 pub(super) async fn lags(cluster: &Cluster) -> Result<(Vec<GroupLag>, LagGaps)> {
     let (listed, silent) = groups::list(cluster, &[], &[]).await?;
     let has_unlisted = !silent.is_empty() || lag::missing_coordinators(cluster).await?.is_some();
@@ -338,9 +339,9 @@ pub(super) async fn lags(cluster: &Cluster) -> Result<(Vec<GroupLag>, LagGaps)> 
     }
     let mut committed: Vec<(String, BTreeMap<At, i64>)> = Vec::new();
     while let Some(answer) = asked.join_next().await {
-        // Of a coordinator that is gone meanwhile, others tell.
+        // If a coordinator has failed in the meantime, other checks report it.
         for (group, offsets) in answer.ok().and_then(Result::ok).unwrap_or_default() {
-            // A group that is gone meanwhile is behind on nothing.
+            // A group that was deleted in the meantime has no lag.
             let is_complete = match &offsets {
                 Ok(offsets) => {
                     offsets.values().all(|offset| offset.as_ref().err().is_none_or(|code| is_deleted(*code)))
@@ -357,7 +358,7 @@ pub(super) async fn lags(cluster: &Cluster) -> Result<(Vec<GroupLag>, LagGaps)> 
             committed.push((group, known.filter(|(_, offset)| *offset >= 0).collect()));
         }
     }
-    // What a share group is done with begins at its start offsets; new brokers say how much comes after.
+    // A share group's position is its start offset. Newer brokers also report its lag.
     let mut shared: BTreeMap<(String, String), u64> = BTreeMap::new();
     for ListedGroup { group, .. } in sharing {
         let mut starts = BTreeMap::new();

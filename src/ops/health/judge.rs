@@ -1,4 +1,4 @@
-//! Holding what a cluster says against limits.
+//! Compares the collected facts with the limits.
 
 use std::collections::BTreeSet;
 
@@ -7,14 +7,15 @@ use crate::causes::Cause;
 use crate::evidence::Missing;
 use crate::transactions::HeldBack;
 use logbus_client::At;
+use logbus_model::plural;
 use logbus_model::{SortRows as _, SuggestedCommand};
 
-/// Things named in a detail before the rest is only counted.
+/// Maximum number of items to name in a detail. The rest are counted.
 const NAMED: usize = 5;
-/// A voter that did not fetch for so many milliseconds does not follow.
+/// A voter that has not fetched for this many milliseconds is not following the leader.
 const FOLLOWS_WITHIN_MS: i64 = 10_000;
 
-/// Every check, in a fixed order.
+/// Returns every check, in a fixed order.
 pub fn judge(facts: &Facts, limits: &Limits) -> Vec<Check> {
     let mut checks = vec![
         controller(facts),
@@ -26,7 +27,12 @@ pub fn judge(facts: &Facts, limits: &Limits) -> Vec<Check> {
     checks.push(match &facts.under_min_isr {
         Some(under) => count("partitions under min ISR", under.len(), limits.under_min_isr, at_list(under))
             .next("logbus topics describe --under-min-isr"),
-        None => unknown("partitions under min ISR", limits.under_min_isr as f64, Unit::Count, "settings are not told"),
+        None => unknown(
+            "partitions under min ISR",
+            limits.under_min_isr as f64,
+            Unit::Count,
+            "the topic configs cannot be read",
+        ),
     });
     checks.push(moves(facts));
     checks.push(leaders(facts, limits));
@@ -47,11 +53,11 @@ pub fn judge(facts: &Facts, limits: &Limits) -> Vec<Check> {
     checks
 }
 
-/// What is well as far as it is known is not well.
+/// Marks a passing check as unknown, because the evidence is incomplete.
 fn unproven(check: &mut Check) {
     check.level = Level::Unknown;
     let known = if check.detail.is_empty() { String::new() } else { format!(": {}", check.detail) };
-    check.detail = format!("as far as it is known{known}");
+    check.detail = format!("based on incomplete data{known}");
 }
 
 fn controller(facts: &Facts) -> Check {
@@ -60,7 +66,7 @@ fn controller(facts: &Facts) -> Check {
     count("missing active controller", why.len(), 0, why.join("; ")).next("logbus quorum describe")
 }
 
-/// Brokers that should serve; each with all that follows from its silence.
+/// Checks for live brokers that are unreachable, and describes the impact of each.
 fn answers(facts: &Facts) -> Check {
     let silent: BTreeSet<i32> = facts.evidence.silent().collect();
     let causes = facts.causes.iter().filter(|cause| silent.contains(&cause.broker));
@@ -111,12 +117,13 @@ fn id_list<'a>(ids: impl IntoIterator<Item = &'a i32>) -> String {
 fn under_replicated(facts: &Facts, limits: &Limits) -> Check {
     let out: BTreeSet<i32> = facts.under_replicated.iter().flat_map(|(_, out)| out.iter().copied()).collect();
     let names = listed(facts.under_replicated.iter().map(|((topic, p), _)| format!("{topic}-{p}")));
-    let detail = if out.is_empty() { String::new() } else { format!("{names}: broker {} out", id_list(&out)) };
+    let detail =
+        if out.is_empty() { String::new() } else { format!("{names}: out of sync on broker {}", id_list(&out)) };
     count("under-replicated partitions", facts.under_replicated.len(), limits.under_replicated, detail)
         .next("logbus isr")
 }
 
-/// What is as it shall be for now, but not for good, is a warning at most.
+/// Downgrades a failure to a warning, for conditions that are acceptable temporarily.
 const fn mild(mut check: Check) -> Check {
     if matches!(check.level, Level::Fail) {
         check.level = Level::Warn;
@@ -132,7 +139,7 @@ fn moves(facts: &Facts) -> Check {
     }
 }
 
-/// Leaders that are not the preferred ones, of the broker that misses most of its own.
+/// Checks the share of non-preferred leaders on the worst affected broker.
 fn leaders(facts: &Facts, limits: &Limits) -> Check {
     const NAME: &str = "leader imbalance";
     let lost = |own: usize, lost: usize| lost as f64 / own as f64 * 100.0;
@@ -140,19 +147,22 @@ fn leaders(facts: &Facts, limits: &Limits) -> Check {
     let Some((percent, id, own, other)) = worst.max_by(|a, b| a.0.total_cmp(&b.0)) else {
         return above(NAME, 0.0, limits.imbalance_percent, Unit::Percent, String::new());
     };
-    let detail =
-        if other == 0 { String::new() } else { format!("others lead {other} of the {own} partitions of broker {id}") };
+    let detail = if other == 0 {
+        String::new()
+    } else {
+        format!("broker {id} does not lead {other} of its {}", plural(own, "preferred partition"))
+    };
     mild(above(NAME, percent, limits.imbalance_percent, Unit::Percent, detail)).next("logbus partitions elect")
 }
 
 fn brokers(facts: &Facts) -> Check {
     const NAME: &str = "fenced brokers";
     let Some(fenced) = &facts.fenced else {
-        return unknown(NAME, 0.0, Unit::Count, "the cluster does not list brokers that are down");
+        return unknown(NAME, 0.0, Unit::Count, "the cluster does not list fenced brokers");
     };
     let felt: Vec<String> = facts.causes.iter().filter(|c| fenced.contains(&c.broker)).map(Cause::to_string).collect();
     let detail = if felt.is_empty() { id_list(fenced) } else { felt.join("; ") };
-    // What a broker that is down leaves behind fails by itself, in the checks of partitions.
+    // The partition checks fail for any damage that a fenced broker causes.
     mild(count(NAME, fenced.len(), 0, detail)).next("logbus brokers list")
 }
 
@@ -164,7 +174,7 @@ fn quorum(facts: &Facts) -> Check {
     let silent: Vec<i32> =
         quorum.voters.iter().filter(|v| !quorum.is_current(v, FOLLOWS_WITHIN_MS)).map(|v| v.id).collect();
     let mut check = count(NAME, silent.len(), 0, id_list(&silent));
-    // One more that stops, and nothing can be decided: only then it is more than a warning.
+    // Fail only if losing one more voter would lose the majority.
     let to_spare = quorum.voters.len().saturating_sub(silent.len()) > quorum.majority();
     if check.level == Level::Fail && to_spare {
         check.level = Level::Warn;
@@ -179,14 +189,15 @@ fn offline_dirs(facts: &Facts) -> Check {
     count("offline log directories", offline.len(), 0, listed(offline.into_iter())).next("logbus brokers log-dirs")
 }
 
-/// Replicas that grow for good: told where there are any, as Apache Kafka's brokers do not say.
+/// Checks for uncleanable replicas, which grow without limit. The check appears only if there are any, because Apache
+/// Kafka brokers do not report them.
 fn uncleanable(facts: &Facts) -> Option<Check> {
     let dirs = facts.log_dirs.iter().flat_map(|(id, dirs)| dirs.iter().map(move |dir| (id, dir)));
     let replicas = dirs.flat_map(|(id, dir)| dir.replicas.iter().map(move |replica| (id, dir, replica)));
     let found: Vec<_> = replicas.filter(|(.., replica)| replica.is_uncleanable).collect();
     let (_, dir, first) = found.first()?;
     let next = SuggestedCommand::new("dump-log").arg(format!("{}/{}-{}", dir.path, first.topic, first.partition));
-    let names = found.iter().map(|(id, _, replica)| format!("{}-{} of broker {id}", replica.topic, replica.partition));
+    let names = found.iter().map(|(id, _, replica)| format!("{}-{} on broker {id}", replica.topic, replica.partition));
     Some(mild(count("replicas not compacted", found.len(), 0, listed(names))).next(next))
 }
 
@@ -199,14 +210,14 @@ fn disk(facts: &Facts, limits: &Limits) -> Check {
             above(NAME, percent, limits.disk_percent, Unit::Percent, format!("broker {id}, {path}"))
                 .next(SuggestedCommand::new("brokers log-dirs").arg(id))
         }
-        None => unknown(NAME, limits.disk_percent, Unit::Percent, "no broker tells the size of its disks"),
+        None => unknown(NAME, limits.disk_percent, Unit::Percent, "no broker reports its disk size"),
     }
 }
 
 fn lag(facts: &Facts, limits: &Limits) -> Check {
     const NAME: &str = super::consumers::LAG_CHECK;
     let Some(lags) = &facts.lags else {
-        return unknown(NAME, limits.lag as f64, Unit::Count, "no broker tells its groups");
+        return unknown(NAME, limits.lag as f64, Unit::Count, "no broker lists its groups");
     };
     let level = |lag: &GroupLag| {
         if lag.lag > limits.lag {
@@ -222,7 +233,9 @@ fn lag(facts: &Facts, limits: &Limits) -> Check {
     };
     let more = lags.iter().filter(|lag| level(lag) <= Level::Warn).count().saturating_sub(1);
     let mut detail = match worst {
-        GroupLag { group, topic, is_past_end: true, .. } => format!("{group} stands past the end of {topic}"),
+        GroupLag { group, topic, is_past_end: true, .. } => {
+            format!("{group} has an offset past the log end of {topic}")
+        }
         GroupLag { lag: 0, .. } => String::new(),
         GroupLag { group, topic, .. } => format!("{group} on {topic}"),
     };
@@ -234,17 +247,22 @@ fn lag(facts: &Facts, limits: &Limits) -> Check {
     check.next(SuggestedCommand::new("lag").arg(&worst.group))
 }
 
-/// Partitions whose readers wait for a transaction for longer than most take.
+/// Checks for partitions where a long transaction blocks `read_committed` consumers.
 fn transactions(facts: &Facts, limits: &Limits) -> Check {
     const NAME: &str = "partitions held back";
     let Some(told) = &facts.held_back else {
-        return unknown(NAME, 0.0, Unit::Count, "no broker tells its transactions");
+        return unknown(NAME, 0.0, Unit::Count, "no broker reports its transactions");
     };
     let limit = limits.transaction.as_millis() as i64;
     let is_long = |held: &&HeldBack| held.began_ms().is_some_and(|began| facts.now_ms - began > limit);
     let long: Vec<&HeldBack> = told.held_back.iter().filter(is_long).collect();
     if long.is_empty() && !told.untold.is_empty() {
-        return unknown(NAME, 0.0, Unit::Count, format!("{} partitions do not tell", told.untold.len()));
+        return unknown(
+            NAME,
+            0.0,
+            Unit::Count,
+            format!("status unknown for {}", plural(told.untold.len(), "partition")),
+        );
     }
     let whose: BTreeSet<String> = long.iter().filter_map(|held| held.whose()).collect();
     let detail = if whose.is_empty() { String::new() } else { format!("by {}", listed(whose.into_iter())) };
@@ -259,17 +277,17 @@ fn requests(facts: &Facts, limits: &Limits) -> Check {
     };
     let silent: Vec<i32> = facts.request_ms.iter().filter(|(_, times)| times.is_empty()).map(|(id, _)| *id).collect();
     if !silent.is_empty() {
-        let mut check = unknown(NAME, limits.p99_ms, Unit::Ms, format!("broker {} does not answer", id_list(&silent)));
+        let mut check = unknown(NAME, limits.p99_ms, Unit::Ms, format!("no response from broker {}", id_list(&silent)));
         check.level = Level::Fail;
         return check.next("logbus brokers api-versions");
     }
     let worst = facts.request_ms.iter().filter_map(|(id, times)| Some((p99(times)?, *id, times.len())));
     match worst.max_by(|a, b| a.0.total_cmp(&b.0)) {
         Some((ms, id, n)) => {
-            above(NAME, ms, limits.p99_ms, Unit::Ms, format!("broker {id}, of {n} requests from here"))
+            above(NAME, ms, limits.p99_ms, Unit::Ms, format!("broker {id}, {} from this machine", plural(n, "request")))
                 .next(SuggestedCommand::new("brokers describe").arg(id))
         }
-        None => unknown(NAME, limits.p99_ms, Unit::Ms, "no broker was asked"),
+        None => unknown(NAME, limits.p99_ms, Unit::Ms, "no broker was probed"),
     }
 }
 
@@ -277,7 +295,7 @@ fn isr_changes(facts: &Facts, limits: &Limits) -> Check {
     const NAME: &str = "ISR changes";
     let limit = limits.isr_changes as f64;
     let Some(changed) = &facts.isr_changes else {
-        return unknown(NAME, limit, Unit::PerMinute, "they need a --sample");
+        return unknown(NAME, limit, Unit::PerMinute, "requires --sample");
     };
     let seconds = facts.watched.as_secs_f64().max(1.0);
     let seen = BTreeSet::from_iter(changed);
@@ -286,8 +304,8 @@ fn isr_changes(facts: &Facts, limits: &Limits) -> Check {
         n => format!("{n} in {seconds:.0}s: {}", listed(seen.into_iter().map(|(topic, p)| format!("{topic}-{p}")))),
     };
     let check = above(NAME, changed.len() as f64 * 60.0 / seconds, limit, Unit::PerMinute, detail);
-    // One change in a second is at a rate of sixty a minute, and no proof that it stays so: as many as are too many in a
-    // minute have to be seen before it fails.
+    // One change in a second is a rate of 60 per minute, but does not prove that the rate continues. Fail only after
+    // observing more changes than the limit for a whole minute.
     let is_proven = changed.len() as f64 > limit;
     if is_proven { check } else { mild(check) }.next(if is_proven { "logbus isr" } else { "logbus health --sample 1m" })
 }
@@ -296,18 +314,18 @@ fn network(facts: &Facts, limits: &Limits) -> Check {
     const NAME: &str = "network";
     let limit = limits.network_percent;
     let Some(capacity) = facts.network.filter(|capacity| *capacity > 0) else {
-        return unknown(NAME, limit, Unit::Percent, "name what a broker's network carries with --network");
+        return unknown(NAME, limit, Unit::Percent, "specify the brokers' network capacity with --network");
     };
     match facts.growth.iter().max_by(|a, b| a.1.total_cmp(b.1)) {
         Some((id, rate)) => {
             let percent = rate / capacity as f64 * 100.0;
-            above(NAME, percent, limit, Unit::Percent, format!("broker {id}, by the growth of its logs"))
+            above(NAME, percent, limit, Unit::Percent, format!("broker {id}, estimated from log growth"))
         }
-        None => unknown(NAME, limit, Unit::Percent, "it needs a --sample, and brokers that tell their sizes"),
+        None => unknown(NAME, limit, Unit::Percent, "requires --sample, and brokers that report their log sizes"),
     }
 }
 
-/// Certificates that count no more, or not for long: told where the cluster is reached by TLS.
+/// Checks for certificates that are invalid or expire soon. The check appears only with TLS.
 fn ending_certificates(facts: &Facts, limits: &Limits) -> Option<Check> {
     const NAME: &str = "certificates to replace";
     let seen = facts.certificates.as_ref()?;
@@ -323,7 +341,7 @@ fn ending_certificates(facts: &Facts, limits: &Limits) -> Option<Check> {
         }
     }
     if seen.is_empty() {
-        return Some(unknown(NAME, 0.0, Unit::Count, "no broker showed one"));
+        return Some(unknown(NAME, 0.0, Unit::Count, "no broker presented a certificate"));
     }
     ending.sort_rows();
     let worst = ending.first().map_or(Level::Ok, |(level, _)| *level);
@@ -357,12 +375,12 @@ mod tests {
         assert_eq!(level_of(&with(1_001), "consumer lag").0, Level::Warn);
         assert_eq!(level_of(&with(100_001), "consumer lag"), (Level::Fail, Some(100_001.0)));
         let anew = Facts { lags: Some(vec![of(900, false), of(3, true)]), ..Facts::default() };
-        assert_eq!(level_of(&anew, "consumer lag"), (Level::Warn, Some(3.0)), "its offset is one of another log");
+        assert_eq!(level_of(&anew, "consumer lag"), (Level::Warn, Some(3.0)), "the offset belongs to an earlier log");
         assert_eq!(level_of(&Facts::default(), "consumer lag").0, Level::Unknown);
     }
 
     #[test]
-    fn what_a_cluster_does_not_tell_is_neither_good_nor_bad() {
+    fn unreported_values_are_unknown() {
         let dir = |total_bytes, usable_bytes| LogDirDescription {
             path: "/data".into(),
             error: ErrorCode::None,
@@ -377,7 +395,7 @@ mod tests {
     }
 
     #[test]
-    fn isr_changes_are_a_rate_that_fails_when_enough_of_them_were_seen() {
+    fn isr_change_rate_fails_only_after_enough_changes() {
         let with = |changes, seconds| Facts {
             isr_changes: Some(vec![("t".into(), 0); changes]),
             watched: Duration::from_secs(seconds),
@@ -391,7 +409,7 @@ mod tests {
     }
 
     #[test]
-    fn moves_and_leaders_that_are_not_the_preferred_ones_are_worth_a_look_and_no_failure() {
+    fn reassignments_and_leader_imbalance_only_warn() {
         let with = |moving: usize, lost| Facts {
             moving: Some(vec![("t".into(), 0); moving]),
             preferred: BTreeMap::from([(1, (20, 0)), (2, (20, lost))]),
@@ -405,7 +423,7 @@ mod tests {
     }
 
     #[test]
-    fn a_transaction_that_holds_readers_back_for_long_is_worth_a_warning() {
+    fn warns_about_long_blocking_transactions() {
         let held = |began| HeldBack {
             topic: "t".into(),
             partition: 0,
@@ -436,7 +454,7 @@ mod tests {
     }
 
     #[test]
-    fn a_broker_that_does_not_answer_fails_the_check_of_requests() {
+    fn an_unreachable_broker_fails_the_latency_check() {
         let times = |times: Vec<f64>| Facts { request_ms: BTreeMap::from([(7, times)]), ..Facts::default() };
         assert_eq!(level_of(&times(vec![]), "request p99"), (Level::Fail, None));
         let mut hundred = vec![1.0; 99];
@@ -446,7 +464,7 @@ mod tests {
     }
 
     #[test]
-    fn a_certificate_that_ends_within_two_weeks_warns_and_one_that_is_over_fails() {
+    fn expiring_certificates_warn_and_expired_ones_fail() {
         use logbus_client::security::{Certificate, CertificateProblem, ProblemKind};
         let day = 24 * 3600;
         let seen = |broker, days: i64| certificates::Seen {
@@ -472,7 +490,7 @@ mod tests {
     }
 
     #[test]
-    fn long_lists_are_cut_and_counted() {
+    fn long_lists_are_truncated_with_a_count() {
         let all: Vec<At> = (0..7).map(|p| ("t".into(), p)).collect();
         assert_eq!(at_list(&all), "t-0, t-1, t-2, t-3, t-4 and 2 more");
     }

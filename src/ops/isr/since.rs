@@ -1,5 +1,5 @@
-//! Since when replicas are out of sync. The metadata log has the time of every change of an in-sync set, and the active
-//! controller gives it to whoever reaches its listener; no other answer of a cluster tells it.
+//! Finds when replicas left the ISR. Only the metadata log records the time of each ISR change, and the active
+//! controller serves it to any client that reaches its listener.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -13,16 +13,16 @@ use logbus_wire::batch::batches;
 use logbus_wire::messages::fetch::{FetchPartition, FetchRequest, FetchTopic, PartitionData};
 use logbus_wire::records::metadata::MetadataRecord;
 
-/// How long a controller may take: often a firewall stands between it and the operator.
+/// Timeout for the controller. It is short because a firewall often blocks the operator from reaching it.
 const PATIENCE: Duration = Duration::from_secs(2);
-/// Records read at a time, from the end of the log backwards.
+/// Number of records to read per step, going backwards from the end of the log.
 const STEP: i64 = 5_000;
-/// How often: what left its in-sync set longer ago is not found.
+/// Maximum number of steps. Older ISR changes are not found.
 const STEPS: usize = 40;
-/// Bytes that an answer may have.
+/// Maximum size of a fetch response.
 const FETCH_BYTES: i32 = 4 << 20;
 
-/// Fills in since when each is out of sync, as far as the log tells. `topics` are the ids of theirs.
+/// Fills in when each replica left the ISR, if the log shows it. `topics` maps topic names to IDs.
 pub(super) async fn fill(
     cluster: &Cluster,
     quorum: &Quorum,
@@ -53,7 +53,7 @@ pub(super) async fn fill(
     Some(())
 }
 
-/// The records from `from` up to `end` with their times, and where they begin: the log may begin later.
+/// Returns the actual start offset and the timestamped records in `from..end`. The log may start after `from`.
 async fn read(
     connection: &Connection,
     quorum: &Quorum,
@@ -87,7 +87,7 @@ async fn fetch(connection: &Connection, quorum: &Quorum, from: i64) -> Option<Pa
         partition: 0,
         current_leader_epoch: quorum.leader_epoch,
         fetch_offset: from,
-        // Everything that is decided stands below the end of the present term.
+        // All committed records are below the end offset of the current epoch.
         last_fetched_epoch: quorum.leader_epoch,
         partition_max_bytes: FETCH_BYTES,
         ..FetchPartition::default()
@@ -111,10 +111,10 @@ async fn fetch(connection: &Connection, quorum: &Quorum, from: i64) -> Option<Pa
 /// A replica: topic, partition, broker.
 type Replica = (Uuid, i32, i32);
 
-/// Goes through the log from its end backwards, until every replica is found in sync, or not there yet.
+/// A backward search of the log, until each replica is found in the ISR or is first assigned.
 #[derive(Default)]
 struct Search {
-    /// Not found yet, each with the time of the oldest record so far that has it out of sync.
+    /// The unresolved replicas, each with the time of the oldest record so far that shows it out of sync.
     open: BTreeMap<Replica, Option<i64>>,
     found: BTreeMap<Replica, i64>,
 }
@@ -169,7 +169,7 @@ mod tests {
         MetadataRecord::PartitionChangeRecord(record)
     }
 
-    /// Since when broker 3 is out of sync, by a log whose records are a second apart.
+    /// Returns when broker 3 left the ISR, in a log whose records are one second apart.
     fn since(log: &[MetadataRecord]) -> Option<i64> {
         let mut search = Search::for_replicas([(TOPIC, 0, 3)].into_iter());
         for (n, record) in log.iter().enumerate().rev() {
@@ -179,14 +179,14 @@ mod tests {
     }
 
     #[test]
-    fn a_replica_is_out_since_the_set_lost_it_last() {
+    fn finds_the_latest_removal_from_the_isr() {
         let other = changed(|record| record.leader = 2);
         let log = [isr(&[1, 2]), isr(&[1, 2, 3]), isr(&[1, 2]), other, isr(&[2])];
         assert_eq!(since(&log), Some(2_000));
     }
 
     #[test]
-    fn one_that_was_never_in_is_out_since_it_is_a_replica() {
+    fn a_replica_that_was_never_in_sync_counts_from_its_assignment() {
         let made = PartitionRecord { topic_id: TOPIC, partition_id: 0, isr: vec![1], ..PartitionRecord::default() };
         assert_eq!(since(&[MetadataRecord::PartitionRecord(made), isr(&[1, 2])]), Some(0));
         let added = changed(|record| record.adding_replicas = Some(vec![3]));
@@ -194,7 +194,7 @@ mod tests {
     }
 
     #[test]
-    fn what_the_log_does_not_reach_back_to_is_not_known() {
+    fn changes_before_the_log_start_are_unknown() {
         assert_eq!(since(&[isr(&[1, 2]), isr(&[1])]), None);
     }
 }

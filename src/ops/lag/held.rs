@@ -1,4 +1,4 @@
-//! Groups that read committed records only, and wait for a transaction to end.
+//! Detects `read_committed` groups that are blocked by an open transaction.
 
 use std::collections::BTreeMap;
 
@@ -7,7 +7,7 @@ use crate::groups::PartitionLag;
 use crate::transactions::{self, HeldBack};
 use logbus_client::{At, Cluster};
 
-/// Partitions that some group has not read to the end, and in which a transaction is open; best effort.
+/// Returns the partitions in which some group has a lag and a transaction is open. Best effort.
 pub async fn held_back<'a>(cluster: &Cluster, rows: impl Iterator<Item = &'a PartitionLag>) -> BTreeMap<At, HeldBack> {
     let behind = rows.filter(|row| row.committed.is_some() && row.lag.is_some_and(|lag| lag > 0));
     let mut behind: Vec<At> = behind.map(|row| (row.topic.clone(), row.partition)).collect();
@@ -21,14 +21,14 @@ pub async fn held_back<'a>(cluster: &Cluster, rows: impl Iterator<Item = &'a Par
 }
 
 impl HeldBack {
-    /// Whose transaction keeps a group that committed `committed` from reading on, if that is what it waits for.
+    /// Describes the transaction that blocks a group at offset `committed`, if there is one.
     pub fn keeps(&self, committed: Option<i64>) -> Option<String> {
         committed.filter(|committed| *committed >= self.stable_offset).and_then(|_| self.whose())
     }
 }
 
 impl JudgedPartition {
-    /// Tells a group that waits for a transaction from one that does not read.
+    /// Changes the verdict to `HeldBack` if an open transaction explains why the group does not advance.
     ///
     /// `resumes_at` is the offset of its first unread record.
     pub(super) fn explain(&mut self, held: &BTreeMap<At, HeldBack>, resumes_at: Option<i64>, activity: &Activity) {

@@ -1,25 +1,26 @@
-//! Where a group stands in a log, and what that leaves it to read. Every native face counts by this one rule;
-//! `kafka-consumer-groups` keeps Kafka's, which is the end minus the committed offset whatever became of the records.
+//! A group's position in a log, and the lag that follows from it. All native interfaces use this rule.
+//! `kafka-consumer-groups` keeps Kafka's rule: the log end offset minus the committed offset, even if records were
+//! deleted.
 
-/// A group's place in a partition that tells where its log begins and ends.
+/// A group's committed offset in a partition, with the log's start and end offsets.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct GroupPosition {
-    /// The next record to read, if the group has committed one.
+    /// The committed offset, if there is one.
     pub committed: Option<i64>,
-    /// Start of the log.
+    /// The log start offset.
     pub start: i64,
-    /// End of the log.
+    /// The log end offset.
     pub end: i64,
 }
 
 impl GroupPosition {
-    /// Whether the committed offset lies behind the end: it is one of another log, as after a topic was made anew. The
-    /// group begins where its `auto.offset.reset` says, or waits for that offset and never sees what comes before it.
+    /// Returns whether the committed offset is past the log end offset, for example because the topic was recreated.
+    /// The group then either resets by `auto.offset.reset`, or waits for that offset and misses all records before it.
     pub fn is_past_end(&self) -> bool {
         self.committed.is_some_and(|committed| committed > self.end)
     }
 
-    /// The first record that the group is not known to have read.
+    /// Returns the offset of the first record that the group is not known to have read.
     pub fn next(&self) -> i64 {
         match self.committed {
             Some(committed) if !self.is_past_end() => committed.max(self.start),
@@ -27,13 +28,13 @@ impl GroupPosition {
         }
     }
 
-    /// Records that are there and that the group is not known to have read. Where it never committed, or stands past the
-    /// end, that is all of them.
+    /// Returns the number of retained records that the group is not known to have read. Without a committed offset, or
+    /// with one past the end, that is all of them.
     pub fn lag(&self) -> i64 {
         (self.end - self.next()).max(0)
     }
 
-    /// Records that retention or a trim took before the group had read them.
+    /// Returns the number of records that retention or DeleteRecords removed before the group read them.
     pub fn deleted_unread(&self) -> i64 {
         let gone = |committed| self.start - committed;
         self.committed.filter(|_| !self.is_past_end()).map_or(0, gone).max(0)
@@ -49,7 +50,7 @@ mod tests {
     }
 
     #[test]
-    fn records_that_are_gone_are_no_lag_and_are_counted_by_themselves() {
+    fn deleted_records_are_counted_separately_from_lag() {
         let told = |standing: GroupPosition| (standing.lag(), standing.deleted_unread(), standing.is_past_end());
         assert_eq!(told(at(Some(10), 1_000, 1_000)), (0, 990, false), "trimmed to nothing");
         assert_eq!(told(at(Some(10), 400, 1_000)), (600, 390, false));
@@ -58,10 +59,10 @@ mod tests {
     }
 
     #[test]
-    fn what_no_commit_vouches_for_is_all_to_be_read() {
+    fn all_records_are_lag_without_a_valid_commit() {
         assert_eq!(at(None, 400, 1_000).lag(), 600);
         let anew = at(Some(5_000), 0, 1_000);
         assert_eq!((anew.lag(), anew.deleted_unread(), anew.is_past_end()), (1_000, 0, true));
-        assert!(at(Some(5_000), 0, 0).is_past_end(), "also while nothing is there");
+        assert!(at(Some(5_000), 0, 0).is_past_end(), "even if the log is empty");
     }
 }

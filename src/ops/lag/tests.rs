@@ -2,7 +2,7 @@ use super::*;
 use crate::groups::Member;
 use crate::transactions::Producer;
 
-/// A partition with 1000 records, of which so many are read.
+/// Returns a partition with 1000 records and the given committed offset.
 pub(super) fn standing(partition: i32, committed: i64) -> PartitionLag {
     PartitionLag {
         topic: "t".into(),
@@ -58,19 +58,19 @@ fn judged_beside(held: &BTreeMap<At, HeldBack>, before: &[PartitionLag], after: 
 }
 
 #[test]
-fn one_stuck_partition_of_many_is_seen_and_named() {
+fn names_the_one_stalled_partition() {
     let mut before: Vec<_> = (0..24).map(|p| standing(p, 1_000)).collect();
     let mut after = before.clone();
     (before[7], after[7]) = (standing(7, 100), standing(7, 100));
     let told = judged(&before, &after);
-    assert_eq!(told.reason(), "stalled: commits nothing in t-7");
+    assert_eq!(told.reason(), "stalled: no commits for t-7");
     assert_eq!((told.drains_in_s, told.worst.as_slice()), (None, &[7][..]));
     after[9] = standing(9, 40);
-    assert_eq!(judged(&before, &after).reason(), "rewound: went back by 960 records (t-9)");
+    assert_eq!(judged(&before, &after).reason(), "rewound: offset moved back by 960 records (t-9)");
 }
 
 #[test]
-fn who_works_off_one_partition_after_the_other_is_not_called_stalled() {
+fn a_consumer_that_drains_partitions_in_turn_is_not_stalled() {
     let before: Vec<_> = (0..24).map(|p| standing(p, 100)).collect();
     let mut after = before.clone();
     after[3] = standing(3, 900);
@@ -79,7 +79,7 @@ fn who_works_off_one_partition_after_the_other_is_not_called_stalled() {
 }
 
 #[test]
-fn who_waits_for_a_transaction_to_end_is_not_called_stalled() {
+fn a_consumer_blocked_by_a_transaction_is_not_stalled() {
     let held = HeldBack {
         topic: "t".into(),
         partition: 3,
@@ -99,27 +99,27 @@ fn who_waits_for_a_transaction_to_end_is_not_called_stalled() {
         let same: Vec<_> = (0..4).map(|p| standing(p, if p == 3 { committed } else { 1_000 })).collect();
         judged_beside(&BTreeMap::from([(("t".to_owned(), 3), held.clone())]), &same, &same).reason()
     };
-    assert_eq!(beside(400), "held back: waits for a transaction of producer 7 that hangs (t-3)");
-    assert_eq!(beside(399), "stalled: commits nothing in t-3", "there is one more that it may read");
+    assert_eq!(beside(400), "held back: waiting for a hanging transaction of producer 7 (t-3)");
+    assert_eq!(beside(399), "stalled: no commits for t-3", "one more record is readable");
 }
 
 #[test]
-fn records_that_nobody_committed_or_that_are_gone_are_told() {
+fn reports_missing_commits_and_deleted_records() {
     let mut now = vec![standing(0, 1_000), PartitionLag { committed: None, lag: Some(1_000), ..standing(1, 0) }];
     let told = judged(&now, &now);
     assert_eq!((told.lag, told.reason().as_str()), (Some(1_000), "no offset committed (t-1)"));
     now[1] = PartitionLag { committed: Some(10), start: Some(1_000), lag: Some(0), ..standing(1, 10) };
     let told = judged(&now, &now);
-    assert_eq!((told.lag, told.reason().as_str()), (Some(0), "ok; 990 records were deleted unread"));
+    assert_eq!((told.lag, told.reason().as_str()), (Some(0), "ok; 990 records deleted unread"));
     now[1] = PartitionLag { committed: Some(5_000), lag: Some(1_000), ..standing(1, 0) };
     let told = judged(&now, &now);
     assert_eq!((told.is_past_end(), told.verdict.is_ok()), (true, false), "{}", told.reason());
 }
 
 #[test]
-fn what_is_so_of_all_partitions_names_none() {
+fn a_verdict_for_all_partitions_names_none() {
     let same: Vec<_> = (0..24).map(|p| standing(p, 100)).collect();
-    assert_eq!(judged(&same, &same).reason(), "stalled: has members, commits nothing");
+    assert_eq!(judged(&same, &same).reason(), "stalled: has members but no commits");
     let mut dark = same.clone();
     dark[3] = PartitionLag {
         end: None,
@@ -128,7 +128,7 @@ fn what_is_so_of_all_partitions_names_none() {
         ..standing(3, 5)
     };
     let done: Vec<_> = dark.iter().map(|p| PartitionLag { lag: p.lag.map(|_| 0), ..p.clone() }).collect();
-    assert_eq!(judged(&same, &done).reason(), "not known: no leader (t-3)");
+    assert_eq!(judged(&same, &done).reason(), "unknown: no leader (t-3)");
 }
 
 #[test]

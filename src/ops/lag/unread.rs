@@ -77,7 +77,7 @@ pub(super) async fn first_offsets<'a>(
     found
 }
 
-/// Returns the headers in a fetch response, including that of a last batch that is cut off.
+/// Returns the headers in a fetch response, including that of a truncated last batch.
 fn headers(data: &PartitionData) -> impl Iterator<Item = BatchHeader> {
     let mut rest = data.records.as_deref().unwrap_or_default();
     std::iter::from_fn(move || {
@@ -190,7 +190,7 @@ mod tests {
     }
 
     #[test]
-    fn a_short_response_asks_for_another_fetch() {
+    fn a_short_response_needs_another_fetch() {
         assert_eq!(skip_undelivered(&log("mm", &[], 9), 0), (2, false));
         assert_eq!(skip_undelivered(&log("", &[], 9), 0), (0, false));
     }

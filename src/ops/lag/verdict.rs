@@ -1,46 +1,47 @@
-//! What to think of a group's lag in a partition, after Burrow's rules: no thresholds to tune, and no false alarm where
-//! little is written or commits are rare. What two looks do not prove is not called ok.
+//! Classifies a group's lag in a partition, following Burrow's rules: no thresholds to tune, and no false alarms for
+//! low traffic or rare commits. A partition is ok only if the sample proves it.
 
 use serde::Serialize;
 
 use super::history::Activity;
 use super::{GroupPosition, standstill};
+use logbus_model::plural;
 
-/// How long a record may wait before anybody wonders: twice the default `auto.commit.interval.ms`.
+/// Time that a record may normally stay uncommitted: twice the default `auto.commit.interval.ms`.
 pub(super) const TWO_COMMITS_MS: i64 = 10_000;
 /// The default `auto.commit.interval.ms`. A shorter sample may catch one commit and mistake it for a high rate.
 const COMMIT_INTERVAL_S: f64 = 5.0;
 
-/// What is known of a group in a partition.
+/// The measurements for a group in one partition.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Facts {
-    /// Where the group stands; `None` while the partition does not tell its ends, as one without leader.
+    /// The group's position. `None` if the log offsets are unavailable, for example without a leader.
     pub standing: Option<GroupPosition>,
-    /// Records not read yet where the broker counts them itself, as for share groups.
+    /// The lag, if the broker computes it, as it does for share groups.
     pub counted: Option<i64>,
-    /// Whether a member has the partition, or may get it.
+    /// Whether the partition is assigned to a member, or may be.
     pub is_read: bool,
-    /// For how many milliseconds the next record has been waiting.
+    /// Age of the next unread record, in milliseconds.
     pub waits_ms: Option<i64>,
-    /// Records that arrive a second.
+    /// Records produced per second.
     pub in_rate: Option<f64>,
-    /// What came of watching it; `None` after a single look.
+    /// The change during the sample. `None` after a single poll.
     pub watched: Option<Watched>,
 }
 
-/// The difference between two looks.
+/// The change between two polls.
 #[derive(Clone, Copy, Debug)]
 pub struct Watched {
-    /// Seconds between the two.
+    /// Seconds between the polls.
     pub seconds: f64,
-    /// How far the committed offset went; below 0 when it went back.
+    /// Change of the committed offset. Negative if it moved back.
     pub moved: i64,
-    /// The lag at the first look.
+    /// The lag at the first poll.
     pub lag_before: i64,
 }
 
 impl Facts {
-    /// Records not read yet.
+    /// Returns the number of records not yet consumed.
     pub fn lag(&self) -> Option<i64> {
         self.counted.or_else(|| Some(self.standing?.lag()))
     }
@@ -59,7 +60,8 @@ impl Facts {
         accumulated.min(self.sampled_arrival_rate()).max(self.in_rate.unwrap_or(0.0))
     }
 
-    /// What waits has come since the last commits, which is how a group that keeps up looks between two of them.
+    /// Returns whether the unread records arrived since the last commits. A group that keeps up looks like this between
+    /// commits.
     fn is_recent(&self, lag: i64) -> bool {
         self.waits_ms.is_some_and(|ms| ms < TWO_COMMITS_MS) || lag as f64 <= arriving_in_two_commits(self.in_rate)
     }
@@ -69,14 +71,14 @@ fn arriving_in_two_commits(in_rate: Option<f64>) -> f64 {
     in_rate.unwrap_or(0.0) * (TWO_COMMITS_MS as f64 / 1000.0)
 }
 
-/// What one reader did in all the partitions that it has, while they were watched.
+/// The totals of one consumer over all its partitions during the sample.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Reader {
-    /// Records that it reads per second.
+    /// Records consumed per second.
     out_rate: f64,
-    /// Records that arrive for it a second.
+    /// Records produced per second to its partitions.
     in_rate: f64,
-    /// Whether it works off what had gathered, so that some partitions may have to wait for their turn.
+    /// Whether it is working through a backlog, so that some partitions may have to wait.
     has_backlog: bool,
 }
 
@@ -106,58 +108,58 @@ impl Reader {
     }
 }
 
-/// A judgement with its reason, the better ones first.
+/// A classification of a group's lag, with its reason, roughly from best to worst.
 #[derive(Clone, Debug, PartialEq, Serialize)]
 #[serde(rename_all = "kebab-case", tag = "is", content = "why")]
 pub enum Verdict {
-    /// It keeps up.
+    /// The group keeps up.
     Ok,
-    /// It has a lag, and a single look does not tell whether that shrinks.
+    /// There is a lag, and the sample is too short to show whether it shrinks.
     NotKnownYet,
-    /// It committed nothing here, as its reader was busy with what had gathered in other partitions.
+    /// There was no commit for this partition, because its consumer was busy with a backlog in others.
     OthersFirst {
-        /// For how long it was watched.
+        /// Duration of the sample.
         seconds: u64,
     },
-    /// The partition does not tell.
+    /// The partition's offsets are unavailable.
     Untold {
-        /// Why.
+        /// The cause.
         reason: String,
     },
-    /// Nothing was ever committed.
+    /// No offset was ever committed.
     NoCommits,
-    /// It has a lag and committed nothing, but was not watched for long enough to say more.
+    /// There is a lag and no commit was seen, but the sample is too short for a conclusion.
     NoCommitSeen {
-        /// For how long it was watched.
+        /// Duration of the sample.
         seconds: u64,
     },
-    /// It reads less than arrives.
+    /// The group consumes more slowly than records arrive.
     FallingBehind {
-        /// Percent of what arrives that it reads.
+        /// The consume rate as a percentage of the arrival rate.
         percent: u32,
     },
-    /// It has a lag and no consumer: its members have left, or its next commit is overdue.
+    /// There is a lag and no consumer: the members have left, or the next commit is overdue.
     Stopped,
-    /// It has members and a lag, and committed nothing for longer than members take between two commits.
+    /// The group has members and a lag, but has not committed for longer than its commit interval allows.
     Stalled,
-    /// It reads committed records only, and the next one waits for a transaction to end.
+    /// The group reads with `read_committed`, and an open transaction blocks its next record.
     HeldBack {
-        /// Whose transaction.
+        /// A description of the transaction.
         whose: String,
     },
-    /// The committed offset went back.
+    /// The committed offset moved back.
     Rewound {
-        /// How far.
+        /// The distance in records.
         records: i64,
     },
-    /// The committed offset is none of this log, as after a topic was made anew.
+    /// The committed offset is past the log end offset, for example because the topic was recreated.
     PastEnd {
-        /// The offset.
+        /// The committed offset.
         committed: i64,
-        /// Where the log ends.
+        /// The log end offset.
         end: i64,
     },
-    /// Rebalances keep it from catching up.
+    /// Rebalances keep the group from catching up.
     Rebalancing {
         /// How often a member joined after one had left; 0 if a single rebalance does not complete.
         rejoins: usize,
@@ -167,17 +169,17 @@ pub enum Verdict {
 }
 
 impl Verdict {
-    /// Whether nothing is wrong.
+    /// Returns whether the verdict is `Ok`.
     pub fn is_ok(&self) -> bool {
         *self == Verdict::Ok
     }
 
-    /// Whether the lag stays for as long as this does.
+    /// Returns whether the lag cannot drain while this verdict holds.
     pub const fn lasts(&self) -> bool {
         matches!(self, Verdict::FallingBehind { .. } | Verdict::Stalled | Verdict::Rebalancing { .. })
     }
 
-    /// Whether it is behind and was not seen to read.
+    /// Returns whether the group has a lag and was not seen to advance.
     pub const fn is_standstill(&self) -> bool {
         matches!(
             self,
@@ -185,12 +187,12 @@ impl Verdict {
         )
     }
 
-    /// Whether it has a figure of one partition, which is not that of another.
+    /// Returns whether the verdict contains a number that is specific to one partition.
     pub(super) const fn has_figure(&self) -> bool {
         matches!(self, Verdict::FallingBehind { .. } | Verdict::Rewound { .. } | Verdict::PastEnd { .. })
     }
 
-    /// The more, the worse.
+    /// Returns the severity. Higher is worse.
     pub const fn severity(&self) -> u8 {
         match self {
             Verdict::Ok => 0,
@@ -213,31 +215,31 @@ impl std::fmt::Display for Verdict {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         match self {
             Verdict::Ok => f.write_str("ok"),
-            Verdict::NotKnownYet => f.write_str("not known yet: the sample is too short"),
+            Verdict::NotKnownYet => f.write_str("unknown: the sample is too short"),
             Verdict::OthersFirst { seconds } => {
-                write!(f, "not known yet: no commit within {seconds}s, its reader was at other partitions")
+                write!(f, "unknown: no commit within {seconds}s, the consumer is busy with other partitions")
             }
-            Verdict::Untold { reason } => write!(f, "not known: {reason}"),
+            Verdict::Untold { reason } => write!(f, "unknown: {reason}"),
             Verdict::NoCommits => f.write_str("no offset committed"),
-            Verdict::NoCommitSeen { seconds } => write!(f, "not known yet: no commit within {seconds}s"),
-            Verdict::FallingBehind { percent } => write!(f, "falling behind: consumes {percent} % of what arrives"),
-            Verdict::Stopped => f.write_str("stopped: nobody reads"),
-            Verdict::Stalled => f.write_str("stalled: has members, commits nothing"),
-            Verdict::Rebalancing { rejoins: 0, .. } => f.write_str("rebalancing: commits nothing meanwhile"),
+            Verdict::NoCommitSeen { seconds } => write!(f, "unknown: no commit within {seconds}s"),
+            Verdict::FallingBehind { percent } => write!(f, "falling behind: consumes {percent}% of incoming records"),
+            Verdict::Stopped => f.write_str("stopped: no active consumer"),
+            Verdict::Stalled => f.write_str("stalled: has members but no commits"),
+            Verdict::Rebalancing { rejoins: 0, .. } => f.write_str("rebalancing: no commits meanwhile"),
             Verdict::Rebalancing { rejoins, seconds } => {
                 let time = humantime::format_duration(std::time::Duration::from_secs(*seconds)).to_string();
                 write!(f, "rebalancing: members rejoined {rejoins} times in {}", time.replace(' ', ""))
             }
-            Verdict::HeldBack { whose } => write!(f, "held back: waits for {whose}"),
-            Verdict::Rewound { records } => write!(f, "rewound: went back by {records} records"),
+            Verdict::HeldBack { whose } => write!(f, "held back: waiting for {whose}"),
+            Verdict::Rewound { records } => write!(f, "rewound: offset moved back by {}", plural(records, "record")),
             Verdict::PastEnd { committed, end } => {
-                write!(f, "committed {} lies past the end {}", grouped(*committed), grouped(*end))
+                write!(f, "committed offset {} is past the log end offset {}", grouped(*committed), grouped(*end))
             }
         }
     }
 }
 
-/// `1200331` as `1,200,331`: offsets are to be read whole.
+/// Formats `1200331` as `1,200,331`. Offsets must not be rounded.
 pub(super) fn grouped(n: i64) -> String {
     let digits = n.to_string();
     let place = |(i, digit): (usize, char)| {
@@ -247,12 +249,13 @@ pub(super) fn grouped(n: i64) -> String {
     digits.chars().enumerate().flat_map(place).collect()
 }
 
-/// Judges, and gives the seconds until nothing waits where that can be said. `reader` is who has the partition.
+/// Returns the verdict, and the seconds until the lag is drained if that is known. `reader` is the partition's
+/// consumer.
 pub fn judge(facts: &Facts, reader: &Reader) -> (Verdict, Option<f64>) {
     judge_with(facts, reader, &Activity::default())
 }
 
-/// Like [`judge`], but also uses the group's recent commits and rebalances.
+/// Like [`evaluate`], but also uses the group's recent commits and rebalances.
 pub fn judge_with(facts: &Facts, reader: &Reader, activity: &Activity) -> (Verdict, Option<f64>) {
     let (verdict, drains_in_s) = judge_progress(facts, reader, activity);
     standstill::blame_rebalances(&verdict, facts, activity).map_or((verdict, drains_in_s), |cause| (cause, None))
@@ -272,7 +275,7 @@ pub(super) fn out_rate(facts: &Facts, activity: &Activity) -> Option<f64> {
 fn judge_progress(facts: &Facts, reader: &Reader, activity: &Activity) -> (Verdict, Option<f64>) {
     let verdict = |verdict| (verdict, None);
     let (Some(standing), Some(lag)) = (facts.standing, facts.lag()) else {
-        return verdict(Verdict::Untold { reason: "the partition does not answer".to_owned() });
+        return verdict(Verdict::Untold { reason: "the partition's offsets are unavailable".to_owned() });
     };
     match standing.committed {
         Some(committed) if standing.is_past_end() => {
@@ -307,12 +310,12 @@ fn judge_progress(facts: &Facts, reader: &Reader, activity: &Activity) -> (Verdi
     if is_short && !(is_logged && facts.in_rate.is_some()) {
         return verdict(Verdict::NotKnownYet);
     }
-    // Within a twentieth of each other, the two rates are the same for all that a short sample can tell.
+    // A short sample cannot distinguish rates that are within 5% of each other.
     let is_behind = |out: f64, arriving: f64| out < arriving * 0.95;
     if !is_behind(out, arriving) {
         return (Verdict::Ok, drains);
     }
-    // While it reads more elsewhere than arrives in all, it comes to this one as well.
+    // A consumer whose total rate exceeds its total arrival rate will get to this partition too.
     if reader.has_backlog && !is_behind(reader.out_rate, reader.in_rate) {
         return verdict(Verdict::Ok);
     }
@@ -331,7 +334,7 @@ mod tests {
         Some(GroupPosition { committed: Some(1_000_000), start: 0, end: 1_000_000 + lag })
     }
 
-    /// A partition that a member has, watched for ten seconds.
+    /// Returns the facts for an assigned partition, sampled for ten seconds.
     fn facts(lag_before: i64, lag: i64, arriving: f64, moved: i64) -> Facts {
         Facts {
             standing: left(lag),
@@ -346,7 +349,7 @@ mod tests {
         alone(facts).0
     }
 
-    /// Judged as the only partition that its reader has.
+    /// Evaluates a partition as its consumer's only one.
     fn alone(facts: Facts) -> (Verdict, Option<f64>) {
         among(facts, &[])
     }
@@ -358,20 +361,20 @@ mod tests {
     }
 
     #[test]
-    fn who_reads_more_than_arrives_drains() {
+    fn a_faster_consumer_drains_its_lag() {
         assert_eq!(alone(facts(55_000, 50_000, 2_100.0, 26_000)), (Verdict::Ok, Some(100.0)));
         assert_eq!(alone(facts(0, 0, 2_100.0, 21_000)), (Verdict::Ok, None));
     }
 
     #[test]
-    fn who_reads_less_falls_behind_and_by_how_much() {
+    fn a_slower_consumer_falls_behind() {
         let (verdict, drains) = alone(facts(8_042_400, 8_100_000, 9_000.0, 32_400));
         assert_eq!((&verdict, drains), (&Verdict::FallingBehind { percent: 36 }, None));
-        assert_eq!(verdict.to_string(), "falling behind: consumes 36 % of what arrives");
+        assert_eq!(verdict.to_string(), "falling behind: consumes 36% of incoming records");
     }
 
     #[test]
-    fn rewound_stalled_stopped_and_never_committed_are_told_apart() {
+    fn distinguishes_rewound_stalled_stopped_and_never_committed() {
         assert_eq!(of(facts(10, 510, 0.0, -500)), Verdict::Rewound { records: 500 });
         let old = Facts { waits_ms: Some(600_000), ..facts(10, 10, 0.0, 0) };
         assert_eq!(of(old), Verdict::Stalled);
@@ -382,11 +385,11 @@ mod tests {
     }
 
     #[test]
-    fn what_one_look_does_not_prove_is_not_ok() {
+    fn an_old_lag_is_unknown_after_a_single_poll() {
         let glance = |lag, waits_ms| of(Facts { watched: None, waits_ms, ..facts(lag, lag, 0.0, 0) });
         assert_eq!(glance(149_000, Some(200_000)), Verdict::NotKnownYet);
         assert_eq!(glance(149_000, None), Verdict::NotKnownYet);
-        assert_eq!(glance(3, Some(2_000)), Verdict::Ok, "it has just come");
+        assert_eq!(glance(3, Some(2_000)), Verdict::Ok, "the records just arrived");
         assert_eq!(glance(0, None), Verdict::Ok);
         assert!(matches!(of(Facts { standing: None, ..facts(0, 0, 0.0, 0) }), Verdict::Untold { .. }));
     }
@@ -396,62 +399,65 @@ mod tests {
         let anew = |end| {
             of(Facts { standing: Some(GroupPosition { committed: Some(5_000), start: 0, end }), ..Facts::default() })
         };
-        assert_eq!(anew(1_000).to_string(), "committed 5,000 lies past the end 1,000");
+        assert_eq!(anew(1_000).to_string(), "committed offset 5,000 is past the log end offset 1,000");
         assert_eq!(anew(0), Verdict::PastEnd { committed: 5_000, end: 0 });
     }
 
     #[test]
-    fn who_reads_without_being_a_member_has_not_stopped() {
+    fn a_consumer_without_membership_is_not_stopped() {
         assert_eq!(of(Facts { is_read: false, ..facts(1_000, 500, 0.0, 500) }), Verdict::Ok);
     }
 
     #[test]
-    fn a_glance_shorter_than_a_commit_interval_calls_nobody_stalled() {
+    fn a_sample_shorter_than_the_commit_interval_never_reports_stalled() {
         let watched = Some(Watched { seconds: 1.2, moved: 0, lag_before: 10 });
         assert_eq!(of(Facts { watched, ..facts(10, 10, 0.0, 0) }), Verdict::NoCommitSeen { seconds: 1 });
     }
 
     #[test]
-    fn a_partition_waits_for_its_turn_while_its_reader_works_off_others() {
+    fn a_partition_may_wait_while_its_consumer_drains_others() {
         let (still, read) = (facts(50_000, 50_000, 0.0, 0), facts(50_000, 47_000, 0.0, 3_000));
         assert_eq!(among(still, &[read]).0, Verdict::OthersFirst { seconds: 10 });
-        // By now it had its turn.
+        // After a minute, its turn should have come.
         let long = |moved| Some(Watched { seconds: 60.0, moved, lag_before: 50_000 });
         assert_eq!(
             among(Facts { watched: long(0), ..still }, &[Facts { watched: long(18_000), ..read }]).0,
             Verdict::Stalled
         );
-        // The others are read as they come: this one is not.
+        // The other partitions have no backlog, so this one is stalled.
         assert_eq!(among(still, &[facts(80, 90, 100.0, 1_000)]).0, Verdict::Stalled);
-        // It comes to all of them sooner or later.
+        // The consumer will get to every partition eventually.
         let slow = facts(50_000, 50_900, 100.0, 100);
         assert_eq!(among(slow, &[read]).0, Verdict::Ok);
         assert_eq!(of(slow), Verdict::FallingBehind { percent: 10 });
     }
 
     #[test]
-    fn what_has_come_since_the_last_commit_is_no_lag() {
-        // One record an hour, and it has just come.
+    fn records_since_the_last_commit_are_ok() {
+        // One record per hour, which has just arrived.
         assert_eq!(of(facts(0, 1, 1.0 / 60.0, 0)), Verdict::Ok);
         assert_eq!(of(Facts { waits_ms: Some(3_000), ..facts(1, 1, 1.0 / 60.0, 0) }), Verdict::Ok);
-        // A steady reader just before its next commit.
+        // A steady consumer just before its next commit.
         assert_eq!(of(facts(400, 490, 100.0, 0)), Verdict::Ok);
-        // It has read all that was there, and more has come.
+        // The consumer read the whole earlier lag, and more records have arrived.
         assert_eq!(of(facts(3_000, 3_400, 100.0, 3_000)), Verdict::Ok);
     }
 
-    /// What linkedin/Burrow called stopped, stalled or in error where nothing was wrong, by the numbers of its issues.
+    /// Cases that linkedin/Burrow wrongly reported as stopped, stalled or in error, by its issue numbers.
     #[test]
-    fn no_false_alarm_that_burrow_is_known_for() {
+    fn avoids_burrows_known_false_alarms() {
         let nobody = |facts| Facts { is_read: false, ..facts };
         let left_of_a_transaction = Facts { counted: Some(0), ..facts(1, 1, 0.0, 0) };
         for (issue, facts) in [
-            ("38, 128, 140: all is read, and nothing has come for hours", facts(0, 0, 0.0, 0)),
-            ("195: the same, and the consumer is at rest", nobody(facts(0, 0, 0.0, 0))),
-            ("303: the first record after a long silence", Facts { waits_ms: Some(400), ..facts(0, 1, 0.01, 0) }),
-            ("96, 101: the end was asked for before the commit", Facts { standing: left(0), ..facts(0, 0, 90.0, 900) }),
-            ("570: only the end of a transaction is left", left_of_a_transaction),
-            ("570: the same, and the consumer is at rest", nobody(left_of_a_transaction)),
+            ("38, 128, 140: no lag, and no records for hours", facts(0, 0, 0.0, 0)),
+            ("195: the same, with no active consumer", nobody(facts(0, 0, 0.0, 0))),
+            ("303: the first record after a long idle period", Facts { waits_ms: Some(400), ..facts(0, 1, 0.01, 0) }),
+            (
+                "96, 101: the log end offset was fetched before the commit",
+                Facts { standing: left(0), ..facts(0, 0, 90.0, 900) },
+            ),
+            ("570: only a transaction marker is left", left_of_a_transaction),
+            ("570: the same, with no active consumer", nobody(left_of_a_transaction)),
         ] {
             assert_eq!(of(facts), Verdict::Ok, "{issue}");
         }

@@ -1,4 +1,4 @@
-//! Since when the next record that a group reads has been waiting.
+//! Finds the timestamp of a group's first unread record.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
@@ -8,17 +8,18 @@ use crate::groups::PartitionLag;
 use logbus_client::{At, Cluster, Consumer, ConsumerConfig, Peeked, StartAt};
 use logbus_model::SortRows as _;
 
-/// Partitions whose next record is read where its time cannot be had for less: those that are the furthest behind.
+/// Maximum number of partitions to fetch a record from when batch headers do not give its timestamp. The largest lags
+/// come first.
 const READ_AT_MOST: usize = 200;
-/// How long that may take.
+/// Timeout for these fetches.
 const PATIENCE: Duration = Duration::from_secs(3);
-/// What of a partition is read at once: the first batch comes in any case.
+/// Fetch size per partition. The first batch is returned even if it is larger.
 const PARTITION_BYTES: i32 = 64 << 10;
 
-/// Places of one partition that are asked for, of as many groups.
+/// Maximum number of distinct group positions to look up in one partition.
 const PLACES: usize = 16;
 
-/// What a group reads next in a partition where it is not at the end.
+/// The next item that a lagging group reads in a partition.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Next {
     /// A record with this timestamp.
@@ -28,7 +29,7 @@ pub enum Next {
 }
 
 impl Next {
-    /// The record's timestamp.
+    /// Returns the record's timestamp.
     pub const fn written(self) -> Option<i64> {
         match self {
             Next::Written(time) => Some(time),
@@ -37,7 +38,7 @@ impl Next {
     }
 }
 
-/// A place in a partition.
+/// A partition and an offset in it.
 pub(super) type Place = (At, i64);
 
 /// The first record that a group has not read in a partition.
@@ -45,11 +46,11 @@ pub(super) type Place = (At, i64);
 pub struct Unread {
     /// Its offset: the committed offset, plus any transaction markers and aborted records that follow it.
     pub offset: i64,
-    /// What is there, if it could be read.
+    /// The item at this offset, if it could be read.
     pub next: Option<Next>,
 }
 
-/// By group, what comes next in the partitions where it is not at the end; best effort.
+/// Returns, for each group, the next item of every partition in which it has a lag. Best effort.
 pub async fn since(cluster: &Cluster, groups: &[Vec<PartitionLag>]) -> Vec<BTreeMap<At, Next>> {
     let known = |(at, unread): (At, Unread)| Some((at, unread.next?));
     first_unread(cluster, groups).await.into_iter().map(|group| group.into_iter().filter_map(known).collect()).collect()
@@ -82,7 +83,7 @@ pub async fn first_unread(cluster: &Cluster, groups: &[Vec<PartitionLag>]) -> Ve
     groups.iter().map(|rows| rows.iter().filter_map(of_row).collect()).collect()
 }
 
-/// Returns the timestamps that batch headers give. A place that starts with a marker is left to [`read`].
+/// Returns the timestamps that batch headers give. A position that starts with a marker is left to [`read`].
 async fn peek(cluster: &Cluster, places: &BTreeMap<Place, i64>) -> BTreeMap<Place, Next> {
     let mut found = BTreeMap::new();
     for round in rounds(places.keys()) {
@@ -96,7 +97,7 @@ async fn peek(cluster: &Cluster, places: &BTreeMap<Place, i64>) -> BTreeMap<Plac
     found
 }
 
-/// The places, which are in order, so that each list has a partition once.
+/// Splits sorted positions into rounds, so that each round contains a partition at most once.
 pub(super) fn rounds<'a>(places: impl Iterator<Item = &'a (At, i64)>) -> Vec<Vec<(At, i64)>> {
     let mut rounds: Vec<Vec<(At, i64)>> = Vec::new();
     let (mut last, mut round) = (None, 0);
@@ -113,7 +114,7 @@ pub(super) fn rounds<'a>(places: impl Iterator<Item = &'a (At, i64)>) -> Vec<Vec
     rounds
 }
 
-/// Reads the first record of each place.
+/// Reads the first record at each position.
 async fn read(cluster: &Cluster, places: BTreeMap<At, i64>, deadline: Instant, found: &mut BTreeMap<Place, Next>) {
     let config = ConsumerConfig {
         reset: Some(StartAt::Earliest),
@@ -147,7 +148,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn each_round_asks_a_partition_once() {
+    fn each_round_contains_a_partition_once() {
         let place = |partition: i32, offset: i64| (("t".to_owned(), partition), offset);
         let places = [place(0, 5), place(0, 7), place(1, 5), place(2, 1), place(2, 3), place(2, 9)];
         let told = rounds(places.iter());

@@ -1,7 +1,7 @@
-//! Access control lists as people write them: by principal, with several operations in one rule.
+//! ACL rules in a manifest, grouped by principal and with several operations per rule.
 //!
-//! A cluster keeps a line for each operation on each name. Rules are unfolded into those lines to be compared and
-//! carried out, and lines are folded into rules to be written down.
+//! A cluster stores one ACL per operation and resource. Rules are expanded into these ACLs to compare and apply them,
+//! and ACLs are grouped into rules for export.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -10,51 +10,51 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use super::spec::Scalar;
 use crate::acls::{self, Acl, CLUSTER_NAME, Entry, Operation, Pattern, PatternType, Permission, ResourceType};
 
-/// Rules by principal: `User:alice`.
+/// Rules by principal, such as `User:alice`.
 pub type DeclaredAcls = BTreeMap<String, Vec<DeclaredAcl>>;
 
-/// What a principal may do, or may not, to some things.
+/// A rule that allows or denies operations on some resources.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub struct DeclaredAcl {
-    /// What it may.
+    /// The allowed operations.
     #[serde(skip_serializing_if = "Rights::is_empty")]
     pub allow: Rights,
-    /// What it may not, whatever else allows it.
+    /// The denied operations. A denial overrides any rule that allows them.
     #[serde(skip_serializing_if = "Rights::is_empty")]
     pub deny: Rights,
-    /// Topics; a star at the end stands for all that begin so, a star alone for all.
+    /// Topic names. A trailing `*` matches a prefix, and `*` alone matches all.
     #[serde(skip_serializing_if = "Names::is_empty")]
     pub topic: Names,
     /// Groups.
     #[serde(skip_serializing_if = "Names::is_empty")]
     pub group: Names,
-    /// Transactional ids.
+    /// Transactional IDs.
     #[serde(skip_serializing_if = "Names::is_empty")]
     pub transactional_id: Names,
     /// Delegation tokens.
     #[serde(skip_serializing_if = "Names::is_empty")]
     pub token: Names,
-    /// Users, for whom the principal makes tokens.
+    /// Users for whom the principal creates delegation tokens.
     #[serde(skip_serializing_if = "Names::is_empty")]
     pub user: Names,
-    /// The cluster as a whole.
+    /// Whether the rule applies to the cluster resource.
     #[serde(skip_serializing_if = "is_false")]
     pub cluster: bool,
-    /// Addresses from which it counts; all, where none is named.
+    /// Client addresses that the rule applies to. Empty means all.
     #[serde(skip_serializing_if = "Names::is_empty")]
     pub host: Names,
-    /// A star at the end is part of the names.
+    /// Whether a trailing `*` is part of the names.
     #[serde(skip_serializing_if = "is_false")]
     pub literal: bool,
 }
 
-#[allow(clippy::trivially_copy_pass_by_ref, reason = "serde gives a reference")]
+#[allow(clippy::trivially_copy_pass_by_ref, reason = "serde passes a reference")]
 const fn is_false(flag: &bool) -> bool {
     !*flag
 }
 
-/// What may be done: words in one text, `read describe`, or a list of them.
+/// A set of operations, written as one string (`read describe`) or as a list.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Rights(Vec<Right>);
 
@@ -65,14 +65,14 @@ pub struct Names(Vec<String>);
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Right {
     Operation(Operation),
-    /// All that a producer needs.
+    /// All operations that a producer needs.
     Produce,
-    /// All that a consumer needs.
+    /// All operations that a consumer needs.
     Consume,
 }
 
 #[derive(Deserialize)]
-#[serde(untagged, expecting = "expected a word, or a list of words")]
+#[serde(untagged, expecting = "expected a string or a list of strings")]
 enum OneOrMany {
     One(Scalar),
     Many(Vec<Scalar>),
@@ -134,7 +134,9 @@ impl Right {
         match word {
             "produce" => Ok(Right::Produce),
             "consume" => Ok(Right::Consume),
-            _ => Operation::parse(word).map(Right::Operation).map_err(|e| format!("{e}, and produce and consume")),
+            _ => Operation::parse(word)
+                .map(Right::Operation)
+                .map_err(|e| format!("{e} (produce and consume are also accepted)")),
         }
     }
 
@@ -146,7 +148,7 @@ impl Right {
         }
     }
 
-    /// The lines that give it, or refuse it.
+    /// Returns the ACLs that allow or deny this operation or role.
     fn lines(self, patterns: &[Pattern], who: &[String], hosts: &[String], permission: Permission) -> Vec<Acl> {
         let needed = match self {
             Right::Produce => acls::producer(patterns, false, who, hosts),
@@ -188,7 +190,7 @@ impl DeclaredAcl {
         found
     }
 
-    /// The lines of each of its rights.
+    /// Returns the ACLs for each operation or role of the rule.
     fn by_right(&self, principal: &str) -> Vec<(Right, Vec<Acl>)> {
         let (patterns, who) = (self.patterns(), [principal.to_owned()]);
         let anywhere = ["*".to_owned()];
@@ -202,22 +204,22 @@ impl DeclaredAcl {
     fn check(&self, principal: &str) -> Result<(), String> {
         let patterns = self.patterns();
         if patterns.is_empty() {
-            return Err("a rule names nothing: topic, group, transactional_id, cluster, token or user".into());
+            return Err("a rule names no resource: add topic, group, transactional_id, cluster, token or user".into());
         }
         if self.allow.is_empty() && self.deny.is_empty() {
-            return Err(format!("a rule about {} says neither allow nor deny", patterns[0]));
+            return Err(format!("the rule for {} has neither allow nor deny", patterns[0]));
         }
         if self.deny.0.iter().any(|right| matches!(right, Right::Produce | Right::Consume)) {
-            return Err("produce and consume can be allowed; what denies names the operations".into());
+            return Err("produce and consume can only be allowed: list the individual operations to deny".into());
         }
         let lines = self.by_right(principal);
         if let Some((right, _)) = lines.iter().find(|(_, lines)| lines.is_empty()) {
-            return Err(format!("{} means nothing for {}", right.word(), patterns[0]));
+            return Err(format!("{} does not apply to {}", right.word(), patterns[0]));
         }
         for pattern in &patterns {
             let mut about = lines.iter().flat_map(|(_, lines)| lines).filter(|acl| acl.pattern == *pattern).peekable();
             if about.peek().is_none() {
-                return Err(format!("the rule says nothing about {pattern}"));
+                return Err(format!("no operation in the rule applies to {pattern}"));
             }
             about.try_for_each(|acl| pattern.kind.check(acl.entry.operation))?;
         }
@@ -225,23 +227,24 @@ impl DeclaredAcl {
     }
 }
 
-/// Refuses what no cluster would take, and what would say nothing.
+/// Rejects rules that are invalid or have no effect.
 pub(super) fn check(declared: &DeclaredAcls) -> Result<(), String> {
     for (principal, rules) in declared {
         let about = |why: String| format!("acls: {principal}: {why}");
-        acls::parse_principal(principal).map_err(|_| about("a principal is TYPE:NAME, as User:alice".into()))?;
+        acls::parse_principal(principal)
+            .map_err(|_| about("a principal must be TYPE:NAME, such as User:alice".into()))?;
         rules.iter().try_for_each(|rule| rule.check(principal)).map_err(about)?;
     }
     Ok(())
 }
 
-/// The lines that rules stand for.
+/// Expands rules into ACLs.
 pub(super) fn unfold(declared: &DeclaredAcls) -> BTreeSet<Acl> {
     let rules = declared.iter().flat_map(|(principal, rules)| rules.iter().map(move |rule| (principal, rule)));
     rules.flat_map(|(principal, rule)| rule.by_right(principal)).flat_map(|(_, lines)| lines).collect()
 }
 
-/// The rules that say the same as the lines: one for all operations of a principal on a name.
+/// Groups ACLs into equivalent rules, one for all operations of a principal on a resource.
 pub(super) fn fold(lines: Vec<Acl>) -> DeclaredAcls {
     let mut together: BTreeMap<(String, Pattern, String, Permission), Vec<Right>> = BTreeMap::new();
     for Acl { pattern, entry } in lines {
@@ -296,7 +299,7 @@ mod tests {
     }
 
     #[test]
-    fn a_rule_stands_for_each_operation_on_each_name() {
+    fn a_rule_expands_to_each_operation_on_each_resource() {
         assert_eq!(
             lines("{allow: read describe, topic: [clicks, team.*]}"),
             [
@@ -320,7 +323,7 @@ mod tests {
     }
 
     #[test]
-    fn what_a_cluster_has_is_written_in_few_rules_that_say_the_same() {
+    fn acls_are_grouped_into_equivalent_rules() {
         let written = "acls: {'User:a': [{deny: write, topic: clicks}, {allow: read describe, topic: clicks},
             {allow: all, topic: team.*, host: 10.0.0.1}, {allow: read, group: '*'},
             {allow: read, group: odd*, literal: true}, {allow: create, cluster: true}]}";
@@ -337,21 +340,21 @@ mod tests {
     }
 
     #[test]
-    fn a_rule_that_no_cluster_takes_or_that_says_nothing_is_refused() {
+    fn rejects_invalid_and_ineffective_rules() {
         for (rule, why) in [
             ("{allow: idempotent-write, topic: t}", "a topic has no operation idempotent-write"),
             ("{allow: raed, topic: t}", "there is no operation raed"),
-            ("{allow: read}", "names nothing"),
+            ("{allow: read}", "names no resource"),
             ("{topic: t}", "neither allow nor deny"),
-            ("{allow: produce, topic: t, group: g}", "says nothing about group g"),
-            ("{allow: read produce, group: g}", "produce means nothing for group g"),
-            ("{deny: consume, topic: t}", "can be allowed"),
+            ("{allow: produce, topic: t, group: g}", "no operation in the rule applies to group g"),
+            ("{allow: read produce, group: g}", "produce does not apply to group g"),
+            ("{deny: consume, topic: t}", "can only be allowed"),
             ("{allow: read, topics: t}", "topics"),
         ] {
             let refused = Declared::parse(&format!("acls: {{'User:a': [{rule}]}}")).unwrap_err().to_string();
             assert!(refused.contains(why), "{rule}: {refused}");
         }
         let refused = Declared::parse("acls: {alice: []}").unwrap_err().to_string();
-        assert_eq!(refused, "acls: alice: a principal is TYPE:NAME, as User:alice");
+        assert_eq!(refused, "acls: alice: a principal must be TYPE:NAME, such as User:alice");
     }
 }

@@ -1,4 +1,4 @@
-//! Taking the steps: what is new first, then what changes, deletions last.
+//! Applies changes: creations first, then updates, then deletions.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -16,7 +16,7 @@ use logbus_model::ErrorCode;
 /// ACLs per request; a controller rejects more than 10,000.
 const ACLS_PER_REQUEST: usize = 2_000;
 
-/// What became of a change: done, or why not.
+/// A change and its result.
 pub type Done<'a> = (&'a Change, Result<(), String>);
 
 /// Why a change failed.
@@ -67,10 +67,10 @@ impl<'a> IntoIterator for Results<'a> {
     }
 }
 
-/// Carries changes out, each with its own answer. Changes that are impossible are told as such, and not tried.
+/// Applies `changes` and returns a result for each. Impossible changes fail without being sent.
 ///
 /// # Errors
-/// [`OpsError`] when the cluster cannot be asked any more; what was done till then is done.
+/// [`OpsError`] if the cluster becomes unreachable. Changes made until then stay in effect.
 pub async fn carry_out<'a>(cluster: &Cluster, changes: &'a [Change]) -> Result<Vec<Done<'a>>> {
     let (possible, impossible): (Vec<&Change>, Vec<&Change>) = changes.iter().partition(|c| c.impossible.is_none());
     let mut results = Results::new();
@@ -82,7 +82,7 @@ pub async fn carry_out<'a>(cluster: &Cluster, changes: &'a [Change]) -> Result<V
         let Step::User { mechanism, wanted } = &change.step else { continue };
         results.0.push((change, told(users::alter(cluster, &change.name, *mechanism, wanted.as_ref()).await)?));
     }
-    // Nobody is without rights between the old and the new.
+    // Add before removing, so that no principal loses access in between.
     add_acls(cluster, &possible, &mut results).await?;
     remove_acls(cluster, &possible, &mut results).await?;
     delete_topics(cluster, &possible, &mut results).await?;
@@ -91,18 +91,18 @@ pub async fn carry_out<'a>(cluster: &Cluster, changes: &'a [Change]) -> Result<V
     done.extend(results.into_iter().map(|(change, result)| (change, result.map_err(|failure| failure.reason))));
     let unanswered = unanswered(changes, &done);
     done.extend(
-        unanswered.into_iter().map(|change| (change, Err("the cluster did not say whether it is done".into()))),
+        unanswered.into_iter().map(|change| (change, Err("the cluster returned no result for this change".into()))),
     );
     Ok(done)
 }
 
-/// An answer may leave something out: that is not done for all that is known.
+/// Returns the changes that are missing from the responses. They cannot be assumed to have succeeded.
 fn unanswered<'a>(changes: &'a [Change], done: &[Done<'a>]) -> Vec<&'a Change> {
     let answered: BTreeSet<*const Change> = done.iter().map(|(change, _)| std::ptr::from_ref(*change)).collect();
     changes.iter().filter(|change| !answered.contains(&std::ptr::from_ref(*change))).collect()
 }
 
-/// A refusal belongs to its change; a cluster that is gone ends everything.
+/// Turns a rejection into the failure of one change. An unreachable cluster aborts the whole run.
 fn told(answer: Result<()>) -> Result<Result<(), Failure>> {
     let depends_on_caller = match &answer {
         Err(OpsError::Client(e)) if e.is_unreachable() => return Err(e.clone().into()),

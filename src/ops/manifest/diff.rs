@@ -1,4 +1,4 @@
-//! The difference between a file and a cluster, as changes that each know their step.
+//! Computes the changes that make a cluster match a manifest.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -10,21 +10,22 @@ use super::state::Read;
 use crate::acls::{Acl, Entry};
 use crate::configs::Resource;
 use crate::topics::NewTopic;
+use logbus_model::plural;
 use logbus_model::{ScramMechanism, SortRows as _, SuggestedCommand};
 
-/// What is done to a thing.
+/// The action that a change takes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Action {
-    /// It is not there.
+    /// The resource does not exist yet.
     Create,
-    /// It is otherwise.
+    /// The resource differs from the manifest.
     Change,
-    /// It is there, is not in the file, and pruning was asked for.
+    /// The resource is not in the manifest, and pruning is enabled.
     Delete,
 }
 
-/// What kind of thing.
+/// The kind of resource.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(rename_all = "lowercase")]
 #[allow(missing_docs)]
@@ -37,29 +38,29 @@ pub enum Kind {
     Acl,
 }
 
-/// One difference.
+/// One difference between the manifest and the cluster.
 #[derive(Clone, Debug, PartialEq, Serialize)]
 pub struct Change {
-    /// What is done.
+    /// The action.
     pub action: Action,
-    /// To what kind of thing.
+    /// The kind of resource.
     pub kind: Kind,
-    /// To which.
+    /// The resource name.
     pub name: String,
-    /// To which side of it: `partitions`, the name of a setting; empty for the whole.
+    /// The property, such as `partitions` or a config name. Empty for the whole resource.
     pub what: String,
-    /// How it is.
+    /// The current value.
     pub now: Option<String>,
-    /// How it shall be.
+    /// The declared value.
     pub wanted: Option<String>,
-    /// Why it cannot be done.
+    /// The reason why the change cannot be applied.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub impossible: Option<String>,
     #[serde(skip)]
     pub(super) step: Step,
 }
 
-/// What has to be asked of the cluster.
+/// The request that applies a change.
 #[derive(Clone, Debug, PartialEq)]
 pub(super) enum Step {
     CreateTopic { partitions: Option<i32>, replication_factor: Option<i16>, configs: Vec<(String, String)> },
@@ -95,8 +96,8 @@ impl Change {
     }
 }
 
-/// Compares. With `prune`, what the cluster has and the file does not name is to be deleted: topics only below the
-/// names that the file owns, settings only of things that the file names.
+/// Compares a manifest with the cluster. With `prune`, also deletes what the manifest omits: topics only under the
+/// prefixes that it owns, and configs only of resources that it names.
 pub fn diff(wanted: &Declared, read: &Read, prune: bool) -> Vec<Change> {
     let mut changes = Vec::new();
     let now = &read.now;
@@ -106,7 +107,7 @@ pub fn diff(wanted: &Declared, read: &Read, prune: bool) -> Vec<Change> {
             let owned = |name: &str| wanted.owns.iter().any(|prefix| name.starts_with(prefix.as_str()));
             let gone = now_topics.keys().filter(|name| !wanted_topics.contains_key(*name) && owned(name));
             changes.extend(gone.map(|name| Change {
-                now: Some(format!("{} partitions", now_topics[name].partitions.unwrap_or_default())),
+                now: Some(plural(now_topics[name].partitions.unwrap_or_default(), "partition")),
                 step: Step::DeleteTopic,
                 ..change(Action::Delete, Kind::Topic, name, "")
             }));
@@ -132,13 +133,13 @@ pub fn diff(wanted: &Declared, read: &Read, prune: bool) -> Vec<Change> {
     for ((kind, name), why) in read.unread.iter().filter(|((kind, name), _)| wanted.names(*kind, name)) {
         changes.retain(|change| (change.kind, &change.name) != (*kind, name));
         changes.push(Change {
-            impossible: Some(format!("what it has is not known: {why}")),
+            impossible: Some(format!("cannot read its current state: {why}")),
             ..change(Action::Change, *kind, name, "")
         });
     }
     for change in &mut changes {
         if read.secrets.contains(&(change.kind, change.name.clone(), change.what.clone())) {
-            change.impossible = Some("it is a secret, which cannot be compared".into());
+            change.impossible = Some("the config is sensitive, so it cannot be compared".into());
         }
     }
     changes.sort_rows_by(|a, b| (a.kind, &a.name, a.action).cmp(&(b.kind, &b.name, b.action)));
@@ -146,7 +147,7 @@ pub fn diff(wanted: &Declared, read: &Read, prune: bool) -> Vec<Change> {
 }
 
 impl Declared {
-    /// Whether the file says something of a thing.
+    /// Returns whether the manifest mentions a resource.
     fn names(&self, kind: Kind, name: &str) -> bool {
         let configs = self.configs.as_ref();
         match kind {
@@ -197,7 +198,7 @@ fn topics(
             changes.push(Change {
                 now: Some(count.to_string()),
                 wanted: Some(wanted.to_string()),
-                impossible: (wanted < count).then(|| "partitions cannot be taken away".to_owned()),
+                impossible: (wanted < count).then(|| "the partition count cannot be reduced".to_owned()),
                 step: Step::AddPartitions(wanted),
                 ..change(Action::Change, Kind::Topic, name, "partitions")
             });
@@ -209,7 +210,7 @@ fn topics(
                 now: Some(factor.to_string()),
                 wanted: Some(wanted.to_string()),
                 impossible: Some(format!(
-                    "it moves replicas; run `{}`",
+                    "this requires a reassignment; run `{}`",
                     SuggestedCommand::new("topics alter")
                         .arg(name)
                         .option("--replication-factor", wanted)
@@ -222,7 +223,7 @@ fn topics(
     }
 }
 
-/// A topic in a few words.
+/// Summarizes a topic in one line.
 fn shape(topic: &DeclaredTopic) -> String {
     let count = topic.partitions.map_or("default".to_owned(), |n| n.to_string());
     let factor = topic.replication_factor.map_or("default".to_owned(), |n| n.to_string());
@@ -255,7 +256,7 @@ fn configs(
     }
 }
 
-/// Brokers report values in a normal form: lists without blanks, booleans in lower case, `1.0` for the ratio `1`.
+/// Brokers report values in a normal form: lists without spaces, booleans in lower case, `1.0` for the ratio `1`.
 fn is_same_value(wanted: &str, reported: &str) -> bool {
     let is_same_item = |(a, b): (&str, &str)| {
         let (a, b) = (a.trim(), b.trim());
@@ -266,7 +267,7 @@ fn is_same_value(wanted: &str, reported: &str) -> bool {
         && wanted.split(',').zip(reported.split(',')).all(is_same_item)
 }
 
-/// `user alice, client-id app`; `<default>` stands for every one without a quota of its own.
+/// Formats an entity as `user alice, client-id app`. `<default>` applies to all names without their own quota.
 fn quota_name(entity: &Quota) -> String {
     let part = |(kind, name): (&String, &Option<String>)| format!("{kind} {}", name.as_deref().unwrap_or("<default>"));
     entity.iter().rev().map(part).collect::<Vec<_>>().join(", ")
@@ -278,7 +279,7 @@ fn quotas(wanted: &Declared, now: &Declared, prune: bool, changes: &mut Vec<Chan
     let of = |all: &[super::DeclaredQuota]| -> BTreeMap<Quota, BTreeMap<String, f64>> {
         let mut limits: BTreeMap<Quota, BTreeMap<String, f64>> = BTreeMap::new();
         for quota in all {
-            // A file may give the limits of one in several places.
+            // A manifest may list the same entity more than once.
             limits.entry(quota.entity.clone()).or_default().extend(quota.limits.clone());
         }
         limits
@@ -317,7 +318,7 @@ fn users(wanted: &Declared, now: &Declared, prune: bool, changes: &mut Vec<Chang
         let mechanisms: BTreeSet<&String> = credentials.keys().chain(there.keys().filter(|_| prune)).collect();
         for mechanism in mechanisms {
             let (value, current) = (credentials.get(mechanism), there.get(mechanism));
-            // The password itself cannot be compared: one that is there with as many iterations is taken for it.
+            // Passwords cannot be compared, so a credential with the same iteration count is treated as unchanged.
             if value.map(|v| v.iterations) == current.map(|v| v.iterations) {
                 continue;
             }
@@ -331,8 +332,9 @@ fn users(wanted: &Declared, now: &Declared, prune: bool, changes: &mut Vec<Chang
             changes.push(Change {
                 now: current.map(|v| format!("iterations={}", v.iterations)),
                 wanted: value.map(|v| format!("iterations={}", v.iterations)),
-                impossible: no_password
-                    .then(|| "`password_env` has to name an environment variable with the password".to_owned()),
+                impossible: no_password.then(|| {
+                    "set `password_env` to the name of an environment variable that holds the password".to_owned()
+                }),
                 step: Step::User { mechanism: number, wanted: value.cloned() },
                 ..change(action, Kind::User, name, mechanism)
             });
@@ -340,7 +342,7 @@ fn users(wanted: &Declared, now: &Declared, prune: bool, changes: &mut Vec<Chang
     }
 }
 
-/// An entry is there or not; one that says otherwise is another one.
+/// ACLs are only created or deleted. An ACL that differs in any field is a different ACL.
 fn acls(wanted: &Declared, now: &Declared, prune: bool, changes: &mut Vec<Change>) {
     let (Some(wanted), Some(now)) = (&wanted.acls, &now.acls) else { return };
     let (wanted, now) = (unfold(wanted), unfold(now));
@@ -396,10 +398,10 @@ acls:
     }
 
     #[test]
-    fn a_file_that_says_what_is_there_changes_nothing() {
+    fn a_matching_manifest_changes_nothing() {
         assert_eq!(lines(CLUSTER, false), [""; 0]);
         assert_eq!(lines(CLUSTER, true), [""; 0]);
-        assert_eq!(lines("topics: {a: {}}", false), [""; 0], "what a file does not say is left as it is");
+        assert_eq!(lines("topics: {a: {}}", false), [""; 0], "omitted values are left alone");
     }
 
     #[test]
@@ -413,7 +415,7 @@ acls:
     }
 
     #[test]
-    fn only_what_differs_is_changed() {
+    fn only_differences_are_changed() {
         let file = "topics: {a: {partitions: 6, configs: {retention.ms: 2000}}, new: {partitions: 2}}";
         assert_eq!(
             lines(file, false),
@@ -426,33 +428,33 @@ acls:
     }
 
     #[test]
-    fn what_does_not_tell_is_neither_made_nor_changed() {
+    fn an_unreadable_topic_is_neither_created_nor_changed() {
         let key = (Kind::Topic, "dark".to_owned());
-        let read = Read { unread: BTreeMap::from([(key, "it may not be described".into())]), ..now() };
+        let read = Read { unread: BTreeMap::from([(key, "not authorized".into())]), ..now() };
         let file =
             "owns: [dark, team.]\ntopics: {a: {}, team.old: {}, dark: {partitions: 3, configs: {retention.ms: 5}}}";
         let changes = diff(&Declared::parse(file).unwrap(), &read, false);
         let told: Vec<_> = changes.iter().map(|c| (c.action, c.name.as_str(), c.impossible.as_deref())).collect();
-        assert_eq!(told, [(Action::Change, "dark", Some("what it has is not known: it may not be described"))]);
+        assert_eq!(told, [(Action::Change, "dark", Some("cannot read its current state: not authorized"))]);
         let file = "topics: {a: {}}";
-        assert!(diff(&Declared::parse(file).unwrap(), &read, false).is_empty(), "the file says nothing of it");
+        assert!(diff(&Declared::parse(file).unwrap(), &read, false).is_empty(), "the manifest does not mention it");
     }
 
     #[test]
-    fn limits_of_one_user_may_stand_apart() {
+    fn quotas_of_one_user_may_be_listed_separately() {
         let file = "quotas: [{entity: {user: z}, limits: {a: 1}}, {entity: {user: z}, limits: {b: 2}}]";
         assert_eq!(lines(file, false).len(), 2, "{:?}", lines(file, false));
     }
 
     #[test]
-    fn pruning_deletes_what_the_file_owns_and_nothing_else() {
+    fn pruning_deletes_only_owned_resources() {
         let file = "owns: [team.]\ntopics: {a: {configs: {retention.ms: 1000}}}\nquotas: []";
         assert_eq!(lines(file, false), [""; 0]);
         assert_eq!(
             lines(file, true),
             [
                 "Delete a cleanup.policy: compact -> -",
-                "Delete team.old : 1 partitions -> -",
+                "Delete team.old : 1 partition -> -",
                 "Delete user alice consumer_byte_rate: 5 -> -",
                 "Delete user alice producer_byte_rate: 10 -> -",
             ]
@@ -460,7 +462,7 @@ acls:
     }
 
     #[test]
-    fn rights_are_added_one_by_one_and_taken_only_by_pruning() {
+    fn acls_are_added_individually_and_removed_only_by_pruning() {
         let file = "acls: {'User:alice': [{allow: read write, topic: a}, {allow: read, group: g, host: 10.0.0.1}]}";
         let added = [
             "Create User:alice write on topic a: - -> allow",
@@ -476,12 +478,12 @@ acls:
     }
 
     #[test]
-    fn what_cannot_be_done_says_why() {
+    fn impossible_changes_have_a_reason() {
         let impossible = |file: &str| {
             let changes = diff(&Declared::parse(file).unwrap(), &now(), false);
             changes.into_iter().next().and_then(|c| c.impossible)
         };
-        assert_eq!(impossible("topics: {a: {partitions: 2}}").unwrap(), "partitions cannot be taken away");
+        assert_eq!(impossible("topics: {a: {partitions: 2}}").unwrap(), "the partition count cannot be reduced");
         assert!(impossible("topics: {a: {replication_factor: 3}}").unwrap().contains("topics alter a"));
         assert!(impossible("users: {bob: {SCRAM-SHA-512: {iterations: 4096}}}").unwrap().contains("password_env"));
         assert_eq!(impossible("users: {alice: {SCRAM-SHA-256: {iterations: 8192, password_env: P}}}"), None);

@@ -1,5 +1,5 @@
-//! Names that a file may have misspelt. A broker takes a setting that it does not know for one of a plugin, or refuses it
-//! when half of the file is done.
+//! Finds misspelled names in a manifest. A broker either treats an unknown config as a plugin's, or rejects it after
+//! part of the manifest has been applied.
 
 use std::collections::BTreeMap;
 
@@ -7,7 +7,7 @@ use super::diff::Kind;
 use super::spec::{Declared, Scalar};
 use logbus_config::{Scope, table};
 
-/// What can be limited (KIP-546, KIP-599, KIP-612).
+/// The known quota keys (KIP-546, KIP-599, KIP-612).
 const LIMITS: [&str; 5] = [
     "producer_byte_rate",
     "consumer_byte_rate",
@@ -16,16 +16,16 @@ const LIMITS: [&str; 5] = [
     "connection_creation_rate",
 ];
 
-/// A name that is not known here.
+/// An unknown config or quota key.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Unknown {
-    /// What has it.
+    /// The kind of resource that sets it.
     pub kind: Kind,
-    /// Which: `clicks`.
+    /// The name of that resource, such as `clicks`.
     pub of: String,
-    /// The name as it was written.
+    /// The key as written.
     pub name: String,
-    /// What was most likely meant.
+    /// The most similar known key.
     pub nearest: Option<&'static str>,
 }
 
@@ -46,7 +46,7 @@ impl std::fmt::Display for Unknown {
 }
 
 impl Declared {
-    /// Names of settings and limits that are in no table of ours. A cluster may know them all the same.
+    /// Returns the config and quota keys that logbus does not know. The cluster may still accept them.
     pub fn unknown_names(&self) -> Vec<Unknown> {
         let mut found = Vec::new();
         for (topic, declared) in self.topics.iter().flatten() {
@@ -86,8 +86,8 @@ fn settings(kind: Kind, of: &str, configs: &BTreeMap<String, Scalar>, found: &mu
     }
 }
 
-/// Out of a parser's complaint about a field, such as "unknown field `partition`, expected one of partitions, configs", the
-/// one that was meant.
+/// Suggests the intended field for a parser error such as "unknown field `partition`, expected one of partitions,
+/// configs".
 pub(super) fn meant(complaint: &str) -> Option<String> {
     let (_, rest) = complaint.split_once("unknown field `")?;
     let (written, rest) = rest.split_once('`')?;
@@ -105,7 +105,7 @@ mod tests {
     }
 
     #[test]
-    fn a_misspelt_setting_is_named_with_the_one_that_was_meant() {
+    fn suggests_a_name_for_a_misspelled_config() {
         assert_eq!(
             said("topics: {clicks: {configs: {retention.mss: 5, retention.ms: 5}}}"),
             ["topic clicks: unknown setting retention.mss: did you mean retention.ms?"]
@@ -129,7 +129,7 @@ mod tests {
     }
 
     #[test]
-    fn a_misspelt_field_is_told_with_the_one_that_was_meant() {
+    fn suggests_a_name_for_a_misspelled_field() {
         let complaint = "line 3: unknown field `partition`, expected one of partitions, replication_factor, configs";
         assert_eq!(meant(complaint).as_deref(), Some("partitions"));
         assert_eq!(meant("unknown field `colour`, expected one of iterations, password_env"), None);

@@ -1,4 +1,4 @@
-//! Quotas of clients: reading all, changing some (KIP-546).
+//! Reads and alters client quotas for manifests (KIP-546).
 
 use super::spec::{DeclaredQuota, Quota};
 use crate::Result;
@@ -23,7 +23,7 @@ pub(super) async fn read(cluster: &Cluster) -> Result<Vec<DeclaredQuota>> {
     Ok(found)
 }
 
-/// Sets one limit of one entity, or takes it off.
+/// Sets or removes one quota of one entity.
 pub(super) async fn alter(
     cluster: &Cluster,
     entity: &Quota,

@@ -1,4 +1,4 @@
-//! The form of the file. The sections of the file and what compares them are one grammar.
+//! The manifest schema. The same types hold a cluster's current state for comparison.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -8,29 +8,29 @@ use super::acls::{self, DeclaredAcls};
 use super::yaml;
 use crate::{OpsError, Result};
 
-/// Everything that a file can say. A part that is absent is not compared at all.
+/// A manifest. A section that is absent is not compared.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Declared {
-    /// The id of the cluster that it is for; no other is touched.
+    /// The ID of the target cluster. The manifest is not applied to any other.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub cluster: Option<String>,
-    /// Beginnings of the names of topics that this file alone decides about: only these are deleted by pruning.
+    /// Prefixes of the topic names that this manifest owns. Pruning deletes only these topics.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub owns: Vec<String>,
     /// Topics by name.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub topics: Option<BTreeMap<String, DeclaredTopic>>,
-    /// Settings of brokers and groups.
+    /// Broker and group configs.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub configs: Option<DeclaredConfigs>,
-    /// Quotas of clients.
+    /// Client quotas.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub quotas: Option<Vec<DeclaredQuota>>,
     /// Users with SCRAM credentials, by name and mechanism.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub users: Option<BTreeMap<String, BTreeMap<String, DeclaredUser>>>,
-    /// Access control lists, by principal.
+    /// ACL rules by principal.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub acls: Option<DeclaredAcls>,
 }
@@ -39,44 +39,44 @@ pub struct Declared {
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct DeclaredTopic {
-    /// Number of partitions; the cluster's default where the topic has to be made.
+    /// Number of partitions. If omitted, a new topic gets the cluster's default.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub partitions: Option<i32>,
-    /// Replicas of each partition; the cluster's default where the topic has to be made.
+    /// The replication factor. If omitted, a new topic gets the cluster's default.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub replication_factor: Option<i16>,
-    /// Settings of its own.
+    /// Config overrides.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub configs: BTreeMap<String, Scalar>,
 }
 
-/// Settings.
+/// Broker and group configs.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct DeclaredConfigs {
-    /// Of all brokers.
+    /// Cluster-wide broker defaults.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub all_brokers: BTreeMap<String, Scalar>,
-    /// Of single brokers, by id.
+    /// Per-broker configs, by broker ID.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub brokers: BTreeMap<String, BTreeMap<String, Scalar>>,
-    /// Of groups, by name.
+    /// Group configs, by group ID.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub groups: BTreeMap<String, BTreeMap<String, Scalar>>,
 }
 
-/// A quota: what it limits, and how.
+/// The quotas of one entity.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct DeclaredQuota {
-    /// `user`, `client-id` or `ip`, each with its name; null is the default.
+    /// `user`, `client-id` or `ip`, each with its name. Null means the default.
     pub entity: BTreeMap<String, Option<String>>,
     /// `producer_byte_rate`, `consumer_byte_rate`, `request_percentage`, …
     #[serde(serialize_with = "plain_numbers")]
     pub limits: BTreeMap<String, f64>,
 }
 
-/// Whole numbers without a fraction, as people write them.
+/// Serializes whole numbers without a fraction.
 fn plain_numbers<S: serde::Serializer>(limits: &BTreeMap<String, f64>, out: S) -> std::result::Result<S::Ok, S::Error> {
     out.collect_map(limits.iter().map(|(name, &value)| {
         let whole = value.fract() == 0.0 && value.abs() < 9e15;
@@ -84,21 +84,21 @@ fn plain_numbers<S: serde::Serializer>(limits: &BTreeMap<String, f64>, out: S) -
     }))
 }
 
-/// The name of a quota's entity, as a key.
+/// A quota entity, used as a map key.
 pub type Quota = BTreeMap<String, Option<String>>;
 
 /// A SCRAM credential. The password is never in the file.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct DeclaredUser {
-    /// How costly a guess is; 4096 at least.
+    /// The SCRAM iteration count, at least 4096.
     pub iterations: i32,
-    /// The environment variable that holds the password when the credential has to be made.
+    /// The environment variable that holds the password, for creating the credential.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub password_env: Option<String>,
 }
 
-/// The value of a setting: written as it is in YAML, kept as the text that Kafka knows.
+/// A config value: any YAML scalar, stored as the string that Kafka expects.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Scalar(pub String);
 
@@ -110,7 +110,7 @@ impl From<&str> for Scalar {
 
 impl Serialize for Scalar {
     fn serialize<S: serde::Serializer>(&self, out: S) -> std::result::Result<S::Ok, S::Error> {
-        // A number that is written as it would be read back stays a number.
+        // Write a number as a number only if it reads back as the same text.
         match (self.0.parse::<i64>(), self.0.as_str()) {
             (Ok(n), text) if n.to_string() == text => out.serialize_i64(n),
             (_, "true") => out.serialize_bool(true),
@@ -152,10 +152,10 @@ impl<'de> Deserialize<'de> for Scalar {
 }
 
 impl Declared {
-    /// Reads a file.
+    /// Parses and validates a manifest.
     ///
     /// # Errors
-    /// [`OpsError::Invalid`] with line and column of what cannot be read, or naming what cannot be declared.
+    /// [`OpsError::Invalid`] with the position of a syntax error, or the name of an invalid entry.
     pub fn parse(text: &str) -> Result<Declared> {
         let declared = yaml::parse(text).map_err(OpsError::Invalid)?;
         declared.check()?;
@@ -175,12 +175,12 @@ impl Declared {
         }
         for (name, topic) in self.topics.iter().flatten() {
             if topic.partitions.is_some_and(|n| n < 1) || topic.replication_factor.is_some_and(|n| n < 1) {
-                return bad(format!("topic {name}: partitions and replication_factor are 1 at least"));
+                return bad(format!("topic {name}: partitions and replication_factor must be at least 1"));
             }
         }
         for id in self.configs.iter().flat_map(|configs| configs.brokers.keys()) {
             if id.parse::<i32>().is_err() {
-                return bad(format!("configs.brokers: `{id}` is no broker id"));
+                return bad(format!("configs.brokers: `{id}` is not a broker ID"));
             }
         }
         let mut limited = BTreeSet::new();
@@ -190,7 +190,7 @@ impl Declared {
             }
             let kinds: Vec<&str> = quota.entity.keys().map(String::as_str).collect();
             if !matches!(kinds[..], ["user"] | ["client-id"] | ["client-id", "user"] | ["ip"]) {
-                return bad(format!("quotas: {kinds:?} is none of user, client-id, both of them, ip"));
+                return bad(format!("quotas: invalid entity {kinds:?}: use user, client-id, both of them, or ip"));
             }
         }
         for (user, mechanisms) in self.users.iter().flatten() {
@@ -223,7 +223,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_wrong_is_told_with_its_place() {
+    fn errors_name_their_location() {
         let error = |text: &str| Declared::parse(text).unwrap_err().to_string();
         let misspelt = |text: &str, meant: &str| {
             let error = error(text);

@@ -1,4 +1,4 @@
-//! Reading a cluster into the form of a file.
+//! Reads a cluster's current state into the form of a manifest.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -12,33 +12,33 @@ use crate::{OpsError, Refusal, Result, groups, topics};
 use logbus_client::{ClientError, Cluster, Topics};
 use logbus_model::ErrorCode;
 
-/// Partitions asked for at once.
+/// Maximum number of partitions per request.
 const PAGE: i32 = 2_000;
 
-/// Which parts of a cluster to read.
+/// The parts of a cluster to read.
 #[derive(Clone, Debug, Default)]
 pub struct Kinds {
     /// Topics.
     pub topics: bool,
-    /// Settings of brokers and groups.
+    /// Broker and group configs.
     pub configs: bool,
     /// Quotas.
     pub quotas: bool,
     /// Users.
     pub users: bool,
-    /// Access control lists.
+    /// ACLs.
     pub acls: bool,
-    /// The cluster's own topics too.
+    /// Whether to include internal topics.
     pub internal: bool,
-    /// Leave out quotas, users and ACLs where the cluster does not serve them, instead of failing.
+    /// Whether to skip quotas, users and ACLs if the cluster does not serve them, instead of failing.
     pub lenient: bool,
-    /// Brokers and groups whose settings are asked for even if nobody lists them: a group has settings before it has members,
-    /// and a broker when it is down.
+    /// Brokers and groups whose configs are read even if the cluster does not list them. A group can have configs
+    /// before it has members, and a broker while it is down.
     pub named: Vec<Resource>,
 }
 
 impl Kinds {
-    /// Those that a file speaks of.
+    /// Returns the parts that a manifest declares.
     pub fn of(declared: &Declared) -> Kinds {
         Kinds {
             topics: declared.topics.is_some(),
@@ -58,25 +58,25 @@ fn resources(configs: &DeclaredConfigs) -> impl Iterator<Item = Resource> + '_ {
     brokers.chain(configs.groups.keys().map(|name| Resource::group(name)))
 }
 
-/// What a cluster has.
+/// The current state of a cluster.
 #[derive(Clone, Debug, Default)]
 pub struct Read {
-    /// In the form of a file.
+    /// The state in the form of a manifest.
     pub now: Declared,
-    /// Settings whose values the cluster keeps to itself.
+    /// Sensitive configs, whose values the cluster withholds.
     pub secrets: BTreeSet<(Kind, String, String)>,
-    /// Parts that it does not serve.
+    /// Messages about the parts that the cluster does not serve.
     pub silent: Vec<String>,
-    /// Things that are there and do not tell what they have, and why. Not to know a thing is not to find it missing.
+    /// Resources that could not be read, with the reason. They must not be treated as missing.
     pub unread: BTreeMap<(Kind, String), String>,
-    /// Names of settings that the cluster knows.
+    /// The config names that the cluster knows.
     pub names: BTreeSet<(Kind, String)>,
 }
 
-/// Reads a cluster.
+/// Reads the current state of a cluster.
 ///
 /// # Errors
-/// [`OpsError`] when the cluster cannot be asked, or does not serve what was asked for.
+/// [`OpsError`] if the cluster is unreachable or does not serve a requested part.
 pub async fn read(cluster: &Cluster, kinds: Kinds) -> Result<Read> {
     let metadata = cluster.metadata(Topics::None).await?;
     let mut read = Read::default();
@@ -87,7 +87,7 @@ pub async fn read(cluster: &Cluster, kinds: Kinds) -> Result<Read> {
     if kinds.configs {
         let mut resources = vec![Resource::broker(None)];
         resources.extend(metadata.brokers.keys().map(|&id| Resource::broker(Some(id))));
-        // Before KIP-1142 nobody lists what has settings, and the groups there are have to do.
+        // Before KIP-1142, config resources cannot be listed, so fall back to the existing groups.
         let groups = match configs::list(cluster, ResourceType::Group).await {
             Ok(names) => names,
             Err(_) => groups::list(cluster, &[], &[]).await?.0.into_iter().map(|listed| listed.group).collect(),
@@ -113,14 +113,14 @@ pub async fn read(cluster: &Cluster, kinds: Kinds) -> Result<Read> {
 fn told<T>(what: &str, answer: Result<T>, lenient: bool, silent: &mut Vec<String>) -> Result<Option<T>> {
     match answer {
         Err(OpsError::Client(e)) if lenient && is_unserved(&e) => {
-            silent.push(format!("{what} are left out: {e}"));
+            silent.push(format!("skipped {what}: {e}"));
             Ok(None)
         }
         answer => answer.map(Some),
     }
 }
 
-/// Whether the cluster has no such thing, as opposed to a failure.
+/// Returns whether the cluster does not offer the feature to this client, as opposed to failing.
 fn is_unserved(e: &ClientError) -> bool {
     matches!(e, ClientError::Unsupported { .. })
         || matches!(
@@ -134,7 +134,7 @@ async fn read_topics(cluster: &Cluster, internal: bool, read: &mut Read) -> Resu
     for (name, described) in topics::describe(cluster, None, PAGE).await? {
         let topic = match described {
             Ok(topic) => topic,
-            // It was deleted while the others were read.
+            // The topic was deleted after it was listed.
             Err(refusal) if refusal.code == ErrorCode::UnknownTopicOrPartition => continue,
             Err(refusal) => {
                 read.unread.insert((Kind::Topic, name), refusal.text().to_owned());
@@ -145,7 +145,7 @@ async fn read_topics(cluster: &Cluster, internal: bool, read: &mut Read) -> Resu
             continue;
         }
         if topic.configs.is_empty() {
-            read.unread.insert((Kind::Topic, name), "its settings may not be read".to_owned());
+            read.unread.insert((Kind::Topic, name), "not authorized to read its config".to_owned());
             continue;
         }
         read.names.extend(topic.configs.iter().map(|c| (Kind::Topic, c.name.clone())));
@@ -162,7 +162,7 @@ async fn read_topics(cluster: &Cluster, internal: bool, read: &mut Read) -> Resu
 
 async fn read_configs(cluster: &Cluster, resources: &[Resource], read: &mut Read) -> Result<DeclaredConfigs> {
     let mut found = DeclaredConfigs::default();
-    // One broker that is down shall not hide the settings of the others.
+    // Describe each broker separately, so that one that is down does not hide the configs of the others.
     let (own, shared): (Vec<Resource>, Vec<Resource>) =
         resources.iter().cloned().partition(|r| r.kind == ResourceType::Broker && !r.name.is_empty());
     let mut described = configs::describe(cluster, &shared, false).await?;
@@ -180,7 +180,7 @@ async fn read_configs(cluster: &Cluster, resources: &[Resource], read: &mut Read
         };
         let entries = match one.result {
             Ok(entries) => entries,
-            // Groups have no settings there.
+            // This cluster does not support group configs.
             Err(Refusal { code: ErrorCode::InvalidRequest | ErrorCode::UnsupportedVersion, .. })
                 if kind == Kind::Group =>
             {

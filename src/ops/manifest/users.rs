@@ -1,4 +1,4 @@
-//! Users with SCRAM credentials: reading which there are, making and deleting them (KIP-554).
+//! Reads, creates and deletes SCRAM credentials for manifests (KIP-554).
 
 use std::collections::BTreeMap;
 
@@ -45,7 +45,7 @@ pub(super) fn password(user: &DeclaredUser) -> Result<String> {
         .map_err(|_| OpsError::Invalid(format!("the environment variable `{variable}` does not hold a password")))
 }
 
-/// Makes a credential, or deletes it.
+/// Creates or deletes a credential.
 pub(super) async fn alter(
     cluster: &Cluster,
     user: &str,
@@ -57,7 +57,7 @@ pub(super) async fn alter(
         None => request.deletions.push(ScramCredentialDeletion { name: user.to_owned(), mechanism: mechanism.code() }),
         Some(wanted) => {
             let password = password(wanted)?;
-            // Two random ids are 244 random bits, more than a salt needs.
+            // Two random UUIDs have 244 random bits, which is enough for a salt.
             let salt: Vec<u8> =
                 [uuid::Uuid::new_v4(), uuid::Uuid::new_v4()].iter().flat_map(|id| id.into_bytes()).collect();
             let salted = mechanism.salted_password(password.as_bytes(), &salt, wanted.iterations);

@@ -57,7 +57,8 @@ fn parse_within(text: &str, max_nodes: usize) -> Result<Declared, String> {
     }
 }
 
-/// Whether aliases expand the text beyond `max_nodes`. Counts without expanding, so a small file is refused at once.
+/// Returns whether aliases expand the text beyond `max_nodes`. Counts without expanding, so that a small file is
+/// rejected quickly.
 fn expands_beyond(text: &str, max_nodes: usize) -> bool {
     let mut anchor_sizes: HashMap<usize, usize> = HashMap::new();
     // The anchor of each open collection, and the count before it.
@@ -84,7 +85,7 @@ fn expands_beyond(text: &str, max_nodes: usize) -> bool {
     false
 }
 
-/// Names what copying from a web page or a chat left in the line of an error.
+/// Detects artifacts of copying from a web page or a chat in the line of an error.
 fn pasted_text(text: &str, error: &Error) -> Option<String> {
     let number = error.location()?.line();
     let line = text.lines().nth(usize::try_from(number).ok()?.checked_sub(1)?)?;
@@ -160,7 +161,7 @@ mod tests {
     }
 
     #[test]
-    fn a_manifest_past_a_limit_is_refused_with_that_limit() {
+    fn a_manifest_over_a_limit_is_rejected_with_that_limit() {
         let configs: Vec<String> = (0..100).map(|n| format!("k{n}: 1")).collect();
         let text = manifest(&format!("&shared {{configs: {{{}}}}}", configs.join(", ")), "*shared", 100);
         assert!(parse_within(&text, 30_000).is_ok() && expands_beyond(&text, 20_000));

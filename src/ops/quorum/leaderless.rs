@@ -1,5 +1,5 @@
-//! A quorum that nobody leads. Its leader alone can describe it, and brokers hold a question to it back until there is one:
-//! who asks what is wrong must not wait for it to be right.
+//! Describes a quorum that may have no leader. Only the leader can describe the quorum, and brokers delay the request
+//! until there is one. A diagnosis must not wait for that.
 
 use std::time::Duration;
 
@@ -13,23 +13,23 @@ use logbus_client::{ClientConfig, Cluster, Target, who_leads};
 use logbus_model::{ErrorCode, Uuid};
 use logbus_wire::messages::describe_quorum::DescribeQuorumResponse;
 
-/// So long a leader is waited for: an election is over by then.
+/// Time to wait for a leader, which is long enough for an election.
 const ELECTION: Duration = Duration::from_secs(3);
-/// So long each node has to say what it knows itself.
+/// Timeout for each node's own view of the quorum.
 const WORD: Duration = Duration::from_secs(1);
-/// Between two questions whether there is a leader now.
+/// Delay between retries.
 const PAUSE: Duration = Duration::from_millis(200);
 
-/// Describes the quorum. Where no controller is active that is the answer, within seconds however long the client would
-/// wait: [`Quorum::is_led`] is false then, and the voters are those that the nodes that answer know of.
+/// Describes the quorum. Without an active controller, returns within seconds even if the client's API timeout is
+/// longer. [`Quorum::is_led`] is then false, and the voters are those known to the nodes that respond.
 ///
 /// # Errors
-/// [`OpsError`] when the cluster cannot be asked, or has no such quorum.
+/// [`OpsError`] if the cluster is unreachable or does not use KRaft.
 pub async fn describe_soon(cluster: &Cluster, side: Side) -> Result<Quorum> {
-    // A cluster that cannot be reached is another matter, and has all the time that the client gives it.
+    // An unreachable cluster is a different problem, and gets the client's full timeout.
     let begun = Instant::now();
     let known = cluster::nodes(cluster, side, false).await?;
-    // Nor is one that is far away, or as slow as the client allows, taken for one without leader.
+    // Do not mistake a distant or slow cluster for one without a leader.
     let config = cluster.config();
     let patience = ELECTION.max(begun.elapsed() * 5).max(config.patience.unwrap_or_default()).min(config.api_timeout);
     let until = Instant::now() + patience;
@@ -47,7 +47,7 @@ pub async fn describe_soon(cluster: &Cluster, side: Side) -> Result<Quorum> {
         answers.spawn(async move { timeout(WORD, ask(config, cluster_id)).await.ok()?.ok() });
     }
     let told = answers.join_all().await.into_iter().flatten();
-    // Who saw the latest epoch knows best who votes.
+    // The node with the latest epoch has the most recent voter set.
     let best =
         told.filter(|quorum| !quorum.voters.is_empty()).max_by_key(|quorum| (quorum.is_led(), quorum.leader_epoch));
     Ok(best.unwrap_or_else(|| Quorum {
@@ -67,7 +67,7 @@ fn is_leaderless(error: &OpsError) -> bool {
     matches!(error, OpsError::Client(e) if e.is_unreachable() || e.code().is_some_and(|code| codes.contains(&code)))
 }
 
-/// One node, asked without a look at any other.
+/// Returns a client config that contacts only `node`.
 fn alone(config: &ClientConfig, node: &Node) -> ClientConfig {
     let mut config = config.clone();
     config.bootstrap = vec![node.address()];
@@ -77,7 +77,7 @@ fn alone(config: &ClientConfig, node: &Node) -> ClientConfig {
 
 async fn ask(config: ClientConfig, cluster_id: String) -> Result<Quorum> {
     let connection = Cluster::new(config).connection(Target::Any).await?;
-    // A logbus node that finds no leader says so, and what it knows of the quorum beside it.
+    // A logbus node without a leader returns an error code together with what it knows about the quorum.
     let answer = DescribeQuorumResponse { error_code: 0, ..connection.send(&who_leads()).await? };
     Quorum::of(cluster_id, answer)
 }

@@ -1,4 +1,4 @@
-//! Giving a controller a vote, and taking it (KIP-853).
+//! Adds and removes voters of the metadata quorum (KIP-853).
 
 use std::path::Path;
 
@@ -12,7 +12,7 @@ use logbus_model::{Uuid, address, uuid_as_text};
 use logbus_wire::messages::add_raft_voter::{AddRaftVoterRequest, Listener};
 use logbus_wire::messages::remove_raft_voter::RemoveRaftVoterRequest;
 
-/// A controller that shall have a vote.
+/// A controller to add as a voter.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct NewVoter {
     /// `node.id`.
@@ -25,13 +25,13 @@ pub struct NewVoter {
 }
 
 impl NewVoter {
-    /// `LISTENER://host:port`, one for each listener.
+    /// Returns `LISTENER://host:port` for each listener.
     pub fn addresses(&self) -> Vec<String> {
         self.endpoints.iter().map(|(name, host, port)| format!("{name}://{}", address(host, port))).collect()
     }
 }
 
-/// Gives a controller a vote; the answer comes when the new set of voters is decided.
+/// Adds a voter. Returns when the new voter set is committed.
 pub async fn add_voter(cluster: &Cluster, side: Side, voter: &NewVoter) -> Result<()> {
     let cluster = cluster::administrator(cluster, side).await?;
     let endpoints = voter.endpoints.iter();
@@ -50,7 +50,7 @@ pub async fn add_voter(cluster: &Cluster, side: Side, voter: &NewVoter) -> Resul
     Ok(ClientError::check(answer.error_code, answer.error_message.as_deref(), about)?)
 }
 
-/// Takes the vote from a controller.
+/// Removes a voter.
 pub async fn remove_voter(cluster: &Cluster, side: Side, id: i32, directory_id: Uuid) -> Result<()> {
     let cluster = cluster::administrator(cluster, side).await?;
     let request = RemoveRaftVoterRequest { cluster_id: None, voter_id: id, voter_directory_id: directory_id };
@@ -59,10 +59,10 @@ pub async fn remove_voter(cluster: &Cluster, side: Side, id: i32, directory_id: 
     Ok(ClientError::check(answer.error_code, answer.error_message.as_deref(), about)?)
 }
 
-/// Reads a controller's own configuration as a new voter.
+/// Builds a new voter from a controller's config.
 ///
 /// # Errors
-/// What stands in the way, in Kafka's words.
+/// Kafka's message for the missing or invalid setting.
 pub fn new_voter(properties: &Properties) -> Result<NewVoter, String> {
     let properties = properties.resolved().map_err(|error| error.to_string())?;
     let id = properties
@@ -109,7 +109,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_file_that_is_no_controllers_is_told_so() {
+    fn rejects_a_config_that_is_not_a_controllers() {
         let mut properties = Properties::default();
         assert!(new_voter(&properties).unwrap_err().starts_with("node.id not found in configuration file."));
         properties.set("node.id", "3");

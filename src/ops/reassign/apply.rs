@@ -1,4 +1,4 @@
-//! A move from beginning to end.
+//! Runs a reassignment from start to finish.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
@@ -11,19 +11,19 @@ use super::{Plan, file, gather, name, requests};
 use crate::{OpsError, Result};
 use logbus_client::{At, Cluster, Topics};
 use logbus_model::SuggestedCommand;
+use logbus_model::plural;
 
-/// How often a move is looked at.
+/// Interval between progress polls.
 const LOOK_EVERY: Duration = Duration::from_secs(1);
-/// How often its throttle is judged: in-sync replica sets need a while to show that a rate is too high.
+/// Interval between throttle adjustments. ISRs need some time to show that a rate is too high.
 const ADAPT_EVERY: Duration = Duration::from_secs(10);
 
-/// How long a broker may take to hear of what the controller decided.
+/// Time that a broker may take to learn of the controller's changes.
 const HEARSAY: Duration = Duration::from_secs(5);
-/// How long a move is watched although the cluster cannot be asked: longer than it takes to elect who answers, and to
-/// start a broker again.
+/// Time to keep retrying while the cluster is unavailable. It is longer than an election or a broker restart.
 const PATIENCE: Duration = Duration::from_secs(120);
 
-/// Asks until there is an answer, for a time: brokers may go and come back while replicas move.
+/// Retries `request` on retriable errors for a limited time, because brokers may restart during a reassignment.
 async fn patiently<T>(mut ask: impl AsyncFnMut() -> Result<T>) -> Result<T> {
     let begun = Instant::now();
     loop {
@@ -34,24 +34,24 @@ async fn patiently<T>(mut ask: impl AsyncFnMut() -> Result<T>) -> Result<T> {
     }
 }
 
-/// What to do with a plan.
+/// Options for starting a reassignment.
 #[derive(Clone, Copy, Debug)]
 pub struct Order<'a> {
-    /// Bytes a second between brokers; `None` for no limit.
+    /// The replication throttle in bytes per second, or `None` for no limit.
     pub throttle: Option<u64>,
-    /// Where to write the way back.
+    /// The path of the undo file.
     pub undo: &'a Path,
 }
 
-/// Makes a plan of a file's replicas, as things stand now, after asking whether it can be done at all.
+/// Validates a target assignment against the cluster's current state, and returns the plan that reaches it.
 ///
 /// # Errors
-/// [`OpsError`] when the cluster cannot be asked, or a broker or partition of the plan is not there.
+/// [`OpsError`] if the cluster is unreachable, or a broker or partition in the assignment does not exist.
 pub async fn plan_of(cluster: &Cluster, wanted: &BTreeMap<At, Vec<i32>>) -> Result<Plan> {
     let topics: BTreeSet<&String> = wanted.keys().map(|(topic, _)| topic).collect();
     let topics: Vec<String> = topics.into_iter().cloned().collect();
     let layout = gather(cluster, Some(&topics)).await?;
-    // One that is down keeps what it has.
+    // A broker that is down may keep its existing replicas.
     let has = |at: &At, id: &i32| layout.partitions.get(at).is_some_and(|placed| placed.replicas.contains(id));
     let new = wanted.iter().flat_map(|(at, ids)| ids.iter().filter(move |id| !has(at, id)));
     if let Some(id) = new.into_iter().find(|id| !layout.brokers.contains_key(id)) {
@@ -59,7 +59,7 @@ pub async fn plan_of(cluster: &Cluster, wanted: &BTreeMap<At, Vec<i32>>) -> Resu
     }
     if let Some(at) = wanted.keys().find(|at| !layout.partitions.contains_key(at)) {
         return Err(OpsError::Blocked {
-            message: format!("{}: there is no such partition", name(at)),
+            message: format!("{}: the partition does not exist", name(at)),
             details: Vec::new(),
             hint: format!("`{}` lists its partitions", SuggestedCommand::new("topics describe").arg(&at.0)),
         });
@@ -67,27 +67,27 @@ pub async fn plan_of(cluster: &Cluster, wanted: &BTreeMap<At, Vec<i32>>) -> Resu
     Ok(Plan::between(&layout, wanted))
 }
 
-/// Refuses to plan while partitions move: where they will be is not where they are.
+/// Fails if a reassignment is in progress, because a new plan would start from an outdated layout.
 ///
 /// # Errors
-/// [`OpsError::Blocked`] with what moves.
+/// [`OpsError::Blocked`] with the partitions that are being reassigned.
 pub async fn nothing_moves(cluster: &Cluster) -> Result<()> {
     let moving = requests::moving(cluster, None).await?;
     if moving.is_empty() {
         return Ok(());
     }
     Err(OpsError::Blocked {
-        message: format!("{} partitions are being moved already", moving.len()),
+        message: format!("a reassignment of {} is already in progress", plural(moving.len(), "partition")),
         details: moving.keys().take(10).map(name).collect(),
-        hint: "`logbus partitions reassign status` shows how far they are, `… cancel` stops them".to_owned(),
+        hint: "`logbus partitions reassign status` shows its progress, and `… cancel` stops it".to_owned(),
     })
 }
 
-/// Writes the way back, sets the throttle, starts the moves. What was refused is in the error, and is not started; the
-/// throttle is taken off again when nothing was started. The answer is the throttle, for [`finish`].
+/// Writes the undo file, sets the throttle and starts the reassignments. Rejected partitions are listed in the error.
+/// If none was started, the throttle is removed again. Returns the throttle, for [`finish`].
 ///
 /// # Errors
-/// [`OpsError`] when the file cannot be written, the cluster cannot be asked or says no.
+/// [`OpsError`] if the file cannot be written, or the cluster is unreachable or rejects a request.
 pub async fn start(cluster: &Cluster, plan: &Plan, order: Order<'_>) -> Result<Option<Throttle>> {
     nothing_moves(cluster).await?;
     let throttle = match order.throttle {
@@ -100,9 +100,10 @@ pub async fn start(cluster: &Cluster, plan: &Plan, order: Order<'_>) -> Result<O
             message: format!("cannot write {}: {e}", order.undo.display()),
             details: Vec::new(),
             hint: if there {
-                "it may be the way back from an earlier move: keep it, and name another with --undo".to_owned()
+                "it may be the undo file of an earlier reassignment: keep it, and choose another path with --undo"
+                    .to_owned()
             } else {
-                "name a file that can be written with --undo; nothing is moved without a way back".to_owned()
+                "choose a writable path with --undo; no reassignment starts without an undo file".to_owned()
             },
         }
     })?;
@@ -114,7 +115,7 @@ pub async fn start(cluster: &Cluster, plan: &Plan, order: Order<'_>) -> Result<O
     let refused = requests::alter(cluster, &wanted, true).await;
     let none_started = refused.as_ref().map_or(true, |refused| refused.len() == plan.moves.len());
     if none_started && let Some(throttle) = &throttle {
-        // Why the moves did not start matters more than why the throttle stays; `status` takes it off later.
+        // Report why the reassignment did not start, not why the throttle remains. `status` removes it later.
         let _ = settle(cluster, Some(&throttle.standing)).await;
     }
     let refused = refused?;
@@ -122,34 +123,34 @@ pub async fn start(cluster: &Cluster, plan: &Plan, order: Order<'_>) -> Result<O
         return Ok(throttle);
     }
     Err(OpsError::Blocked {
-        message: format!("{} of {} partitions cannot be moved", refused.len(), plan.moves.len()),
+        message: format!("{} of {} cannot be reassigned", refused.len(), plural(plan.moves.len(), "partition")),
         details: refused.iter().map(|(at, refusal)| format!("{}: {}", name(at), refusal.text())).collect(),
-        hint: "the others are on their way: `logbus partitions reassign status`".to_owned(),
+        hint: "the others are being reassigned: see `logbus partitions reassign status`".to_owned(),
     })
 }
 
-/// The limits of a move.
+/// The throttle of a reassignment.
 #[derive(Clone, Debug)]
 pub struct Throttle {
-    /// Bytes a second, at most.
+    /// Maximum rate in bytes per second.
     ceiling: u64,
-    /// Brokers whose rate is the move's.
+    /// The brokers whose rate this reassignment sets.
     brokers: BTreeSet<i32>,
-    /// The replicas that move, by topic.
+    /// The throttled leader and follower replicas, by topic.
     lists: BTreeMap<String, (String, String)>,
-    /// What is to stand again afterwards.
+    /// The throttles to restore afterwards.
     standing: PriorThrottles,
 }
 
 impl Throttle {
-    /// What is to be limited for a plan. Limits that somebody set are kept where they are as tight, and what an earlier
-    /// move has left is taken off before.
+    /// Determines what to throttle for a plan. First removes leftovers of earlier reassignments. Keeps existing
+    /// throttles that are at least as strict.
     async fn before(cluster: &Cluster, plan: &Plan, ceiling: u64) -> Result<Throttle> {
-        // What stays is only in the way of a later `status`.
+        // If this fails, the leftovers only affect a later `status`.
         let _ = settle(cluster, None).await;
         let routes = throttle::routes(&BTreeMap::new(), &plan.target(), &plan.undo());
         let mut lists = throttle::replica_lists(&routes);
-        // A broker that is down, and often the reason for the move, sends nothing and takes no settings.
+        // A broker that is down, often the reason for the reassignment, sends nothing and cannot be configured.
         let live = cluster.metadata(Topics::None).await?.brokers;
         let brokers = throttle::brokers(&routes).into_iter().filter(|id| live.contains_key(id)).collect();
         let standing = PriorThrottles::look(cluster, &brokers, lists.keys().collect()).await?;
@@ -158,31 +159,32 @@ impl Throttle {
     }
 
     async fn set(&self, cluster: &Cluster, rate: u64) -> Result<()> {
-        // One that went down since the move began takes no settings, and the others are no less to be held.
+        // Skip brokers that went down in the meantime, so that the others are still throttled.
         let live = cluster.metadata(Topics::None).await?.brokers;
         let brokers = self.brokers.iter().copied().filter(|id| live.contains_key(id)).collect();
         throttle::limit_brokers(cluster, &brokers, &[LEADER_RATE, FOLLOWER_RATE], rate).await
     }
 }
 
-/// How a move stands, for who watches it.
+/// A progress report for a running reassignment.
 #[derive(Clone, Debug)]
 pub struct Seen {
-    /// What is still on its way.
+    /// The partitions that are still being reassigned.
     pub progress: Progress,
-    /// Bytes a second since the last look.
+    /// Bytes per second since the last poll.
     pub rate: f64,
-    /// The throttle at present.
+    /// The current throttle.
     pub throttle: Option<u64>,
 }
 
-/// Waits until the partitions of a plan are where they shall be, adapts the throttle on the way, and has the limits from
-/// before stand again at the end. `watch` is called about once a second. Dropped half-way, the moves go on and the
-/// throttle stays, since they need it: the next `status` that finds them done takes it off. The answer is what was taken
-/// off.
+/// Waits until the plan is complete, adjusts the throttle meanwhile, and restores the earlier throttles at the end.
+/// Calls `watch` about once a second. Returns the throttles that were removed.
+///
+/// If the future is dropped, the reassignments continue and keep their throttle. The next `status` that finds them
+/// complete removes it.
 ///
 /// # Errors
-/// [`OpsError`] when the cluster cannot be asked for longer than its timeout, or the moves were cancelled.
+/// [`OpsError`] if the cluster stays unavailable, or the reassignments were cancelled.
 pub async fn finish(
     cluster: &Cluster,
     plan: &Plan,
@@ -191,7 +193,7 @@ pub async fn finish(
 ) -> Result<throttle::Limits> {
     let partitions: BTreeSet<At> = plan.moves.iter().map(super::Move::at).collect();
     let mut rate = throttle.map(|throttle| throttle.ceiling);
-    // What was out of sync before is not the move's doing, and slowing it down would not mend it.
+    // Replicas that were already out of sync are not caused by the reassignment, so a lower rate would not help them.
     let lagged = match throttle {
         Some(_) => patiently(async || out_of_sync(cluster, &partitions).await).await?,
         None => BTreeSet::new(),
@@ -228,7 +230,7 @@ pub async fn finish(
     };
     let done = Instant::now();
     loop {
-        // Whoever is asked may be behind the controller, which says that nothing moves any more.
+        // A broker's metadata may lag behind the controller, which has reported completion.
         match patiently(async || arrived(cluster, plan).await).await {
             Err(OpsError::Blocked { .. }) if done.elapsed() < HEARSAY => tokio::time::sleep(LOOK_EVERY / 4).await,
             outcome => return outcome.map(|()| cleared),
@@ -236,7 +238,7 @@ pub async fn finish(
     }
 }
 
-/// The partitions that do not move and have replicas out of sync on brokers that are alive.
+/// Returns the partitions outside the reassignment that have out-of-sync replicas on live brokers.
 async fn out_of_sync(cluster: &Cluster, moving: &BTreeSet<At>) -> Result<BTreeSet<At>> {
     let metadata = cluster.metadata(Topics::All).await?;
     let others = metadata.topics.values().flat_map(|t| t.partitions.iter().map(|p| ((t.name.clone(), p.index), p)));
@@ -245,7 +247,7 @@ async fn out_of_sync(cluster: &Cluster, moving: &BTreeSet<At>) -> Result<BTreeSe
     Ok(behind.map(|(at, _)| at).filter(|at| !moving.contains(at)).collect())
 }
 
-/// Fails when partitions are not where the plan puts them although nothing moves them.
+/// Fails if a partition does not have its planned replicas after the reassignment has ended.
 async fn arrived(cluster: &Cluster, plan: &Plan) -> Result<()> {
     let topics: BTreeSet<&String> = plan.moves.iter().map(|m| &m.topic).collect();
     let topics: Vec<String> = topics.into_iter().cloned().collect();
@@ -260,17 +262,21 @@ async fn arrived(cluster: &Cluster, plan: &Plan) -> Result<()> {
         return Ok(());
     }
     Err(OpsError::Blocked {
-        message: format!("{} of {} partitions did not go where the plan puts them", elsewhere.len(), plan.moves.len()),
+        message: format!(
+            "{} of {} did not reach the planned assignment",
+            elsewhere.len(),
+            plural(plan.moves.len(), "partition")
+        ),
         details: elsewhere,
-        hint: "somebody cancelled the move or ordered another one; apply the plan again to go on".to_owned(),
+        hint: "the reassignment was cancelled or replaced by another one; apply the plan again to continue".to_owned(),
     })
 }
 
-/// Stops moves, of some partitions or all: they go back to where they were. What was stopped, and the throttle that
-/// was taken off because nothing moves any more.
+/// Cancels the reassignment of some or all partitions, which return to their original replicas. Returns these
+/// partitions, and the throttles that were removed if no reassignment remains.
 ///
 /// # Errors
-/// [`OpsError`] when the cluster cannot be asked or says no.
+/// [`OpsError`] if the cluster is unreachable or rejects a request.
 pub async fn cancel(
     cluster: &Cluster,
     only: Option<&BTreeSet<At>>,
@@ -282,19 +288,20 @@ pub async fn cancel(
         let refused = requests::alter(cluster, &wanted, true).await?;
         if !refused.is_empty() {
             return Err(OpsError::Blocked {
-                message: format!("{} of {} moves cannot be cancelled", refused.len(), wanted.len()),
+                message: format!("{} of {} cannot be cancelled", refused.len(), plural(wanted.len(), "reassignment")),
                 details: refused.iter().map(|(at, refusal)| format!("{}: {}", name(at), refusal.text())).collect(),
-                hint: "`logbus partitions reassign status` shows what moves".to_owned(),
+                hint: "`logbus partitions reassign status` shows the reassignments in progress".to_owned(),
             });
         }
     }
     Ok((wanted.into_keys().collect(), settle(cluster, standing).await?))
 }
 
-/// Takes off what moves have left, if nothing moves; where it is known what stood before, that stands again.
+/// Removes leftover reassignment throttles if no reassignment is in progress. Restores the earlier throttles if they
+/// are known.
 ///
 /// # Errors
-/// [`OpsError`] when the cluster cannot be asked or says no.
+/// [`OpsError`] if the cluster is unreachable or rejects a request.
 pub async fn settle(cluster: &Cluster, standing: Option<&PriorThrottles>) -> Result<throttle::Limits> {
     if !requests::moving(cluster, None).await?.is_empty() {
         return Ok(throttle::Limits::default());

@@ -1,10 +1,12 @@
-//! Evening out what brokers hold, with the fewest bytes copied.
+//! Balances replicas across brokers while copying the fewest bytes.
 //!
-//! Replica counts are made even exactly: no broker ends with fewer than the mean rounded down, or more than the mean
-//! rounded up, and of all ways there the cheapest is taken. That is a flow of least cost: brokers are nodes, moving one
-//! replica is an arc that costs its bytes, moving it on costs nothing more, and moving it home gives them back. Each round
-//! takes the cheapest path from a broker that gains by giving to one that gains by taking, until no path gains.
-//! Bytes are evened out after that by exchanging replicas of two brokers, until within a tolerance or nothing helps.
+//! Replica counts are balanced exactly: every broker ends with the mean, rounded down or up, at the lowest possible
+//! cost. This is a minimum-cost flow. Brokers are nodes, and moving a replica is an arc that costs its size. Moving it
+//! again costs nothing more, and moving it back refunds the cost. Each round takes the cheapest path from a broker with
+//! too many replicas to one with too few, until no path improves the balance.
+//!
+//! Bytes are then balanced by swapping replicas between two brokers, until they are within a tolerance or no swap
+//! helps.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -13,7 +15,7 @@ use super::plan::{Draft, Plan, PlanError};
 use logbus_client::At;
 use logbus_model::SortRows as _;
 
-/// What a step costs: distance from even counts first, then bytes, then replicas, then leaders moved.
+/// The cost of a step, in order of priority: imbalance of counts, bytes, replicas and leaders moved.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 struct Cost(i64, i128, i64, i64);
 
@@ -25,7 +27,7 @@ impl std::ops::Add for Cost {
     }
 }
 
-/// One replica on its way.
+/// The move of one replica.
 #[derive(Clone, Debug)]
 struct Step {
     cost: Cost,
@@ -34,9 +36,10 @@ struct Step {
     to: i32,
 }
 
-/// Evens out counts over all live brokers, and then bytes to within `tolerance` of the mean (0.1 is 10 %).
+/// Balances replica counts over all live brokers, and then bytes to within `tolerance` of the mean (0.1 is 10%).
 ///
-/// Replicas on brokers that are not alive stay: they may come back, and [`super::plan::drain`] says that they shall not.
+/// Replicas on brokers that are down stay there, because the brokers may return. Use [`super::plan::drain`] to move
+/// them.
 pub fn rebalance(layout: &Layout, tolerance: f64) -> Plan {
     let mut draft = Draft::new(layout, layout.brokers.keys().copied().collect());
     even_counts(&mut draft);
@@ -44,10 +47,10 @@ pub fn rebalance(layout: &Layout, tolerance: f64) -> Plan {
     draft.plan()
 }
 
-/// Brings every replica onto some brokers and evens out counts among them.
+/// Moves every replica onto `brokers` and balances the counts among them.
 ///
 /// # Errors
-/// [`PlanError`] when one of them is not alive, or they are too few.
+/// [`PlanError`] if one of the brokers is not live, or there are too few.
 pub fn onto(layout: &Layout, brokers: &BTreeSet<i32>) -> Result<Plan, PlanError> {
     if let Some(id) = brokers.iter().find(|id| !layout.brokers.contains_key(id)) {
         return Err(PlanError::NoSuchBroker(*id));
@@ -77,19 +80,20 @@ fn even_counts(draft: &mut Draft<'_>) {
     }
 }
 
-/// The path that gains most, if one gains.
+/// Returns the path that improves the balance most, if any does.
 fn cheapest_path(draft: &Draft<'_>, arcs: &Arcs, usable: &[i32], off: impl Fn(i64) -> i64) -> Option<Vec<Step>> {
     let arcs = arcs.cheapest();
     let count = |id: i32| draft.load(id).1 as i64;
     let giving = |id: i32| Cost(off(count(id) - 1) - off(count(id)), 0, 0, 0);
     let taking = |id: i32| Cost(off(count(id) + 1) - off(count(id)), 0, 0, 0);
     let mut reached: BTreeMap<i32, (Cost, Vec<&Step>)> = usable.iter().map(|id| (*id, (giving(*id), vec![]))).collect();
-    // Bellman and Ford: arcs may have negative costs, circles of them do not occur.
+    // Bellman-Ford: arcs may have negative costs, but there are no negative cycles.
     for _ in 1..usable.len() {
         let mut changed = false;
         for step in &arcs {
             let Some((cost, path)) = reached.get(&step.from) else { continue };
-            // A path that comes back, or moves two replicas of one partition, would judge its second step wrongly.
+            // The cost of the second step would be wrong on a path that revisits a broker or moves two replicas of one
+            // partition.
             if path.iter().any(|s| s.at == step.at || s.from == step.to) {
                 continue;
             }
@@ -108,8 +112,8 @@ fn cheapest_path(draft: &Draft<'_>, arcs: &Arcs, usable: &[i32], off: impl Fn(i6
     (best.0 < Cost::default()).then(|| best.1.into_iter().cloned().collect())
 }
 
-/// For each pair of brokers, the replicas that may go from one to the other, the cheapest first. Kept from step to step:
-/// to look through all partitions for each of thousands of steps takes minutes.
+/// For each pair of brokers, the replicas that may move between them, cheapest first. Updated incrementally, because
+/// scanning all partitions for each of thousands of steps takes minutes.
 struct Arcs {
     names: Vec<At>,
     by_pair: BTreeMap<(i32, i32), BTreeSet<(Cost, usize)>>,
@@ -150,14 +154,14 @@ impl Arcs {
     }
 }
 
-/// Where each replica of a partition may go, and at which cost.
+/// Returns the possible moves of a partition's replicas, with their costs.
 fn steps_of(draft: &Draft<'_>, at: &At) -> Vec<((i32, i32), Cost)> {
     let (Some(placed), Some(replicas)) = (draft.layout.partitions.get(at), draft.now.get(at)) else { return vec![] };
     let homes = |id: i32| placed.replicas.contains(&id);
     let mut steps = Vec::new();
     for from in replicas.iter().copied().filter(|id| draft.usable.contains(id)) {
         for to in draft.usable.iter().copied().filter(|id| !replicas.contains(id)) {
-            // Bytes are copied to a broker that had none before, and saved by going back to one that had.
+            // Moving to a broker without the original replica copies bytes, and moving back saves them.
             let copies = i64::from(!homes(to)) - i64::from(!homes(from));
             let leader = i64::from(homes(from) && placed.leader == Some(from));
             if keeps_spread(draft.layout, placed, replicas, from, to) {
@@ -168,7 +172,7 @@ fn steps_of(draft: &Draft<'_>, at: &At) -> Vec<((i32, i32), Cost)> {
     steps
 }
 
-/// Whether a step leaves the replicas on as many racks as they were on.
+/// Returns whether a step keeps the replicas on as many racks as before.
 fn keeps_spread(layout: &Layout, placed: &super::Placed, replicas: &[i32], from: i32, to: i32) -> bool {
     let after: Vec<i32> = replicas.iter().map(|id| if *id == from { to } else { *id }).collect();
     layout.spread(&after) >= layout.spread(&placed.replicas).min(layout.spread(replicas))
@@ -182,10 +186,10 @@ fn take(draft: &mut Draft<'_>, step: &Step) {
     }
 }
 
-/// Exchanges replicas between the fullest and the emptiest broker while that brings them together.
+/// Swaps replicas between the fullest and the emptiest broker while that reduces their difference.
 fn even_bytes(draft: &mut Draft<'_>, tolerance: f64) {
     let usable: Vec<i32> = draft.usable.iter().copied().collect();
-    // Every exchange makes the sum of squares smaller, so this ends; the bound is for tiny steps.
+    // Every swap reduces the sum of squares, so this terminates. The bound limits a long series of tiny swaps.
     for _ in 0..draft.now.len() * 2 {
         let by_bytes = |id: &&i32| draft.load(**id).0;
         let (Some(&full), Some(&empty)) = (usable.iter().max_by_key(by_bytes), usable.iter().min_by_key(by_bytes))
@@ -204,7 +208,7 @@ fn even_bytes(draft: &mut Draft<'_>, tolerance: f64) {
     }
 }
 
-/// The pair whose difference is nearest to half the gap; counts stay as they are.
+/// Returns the pair of replicas whose size difference is closest to half the gap. A swap keeps the counts.
 fn best_exchange(draft: &Draft<'_>, full: i32, empty: i32, gap: u64) -> Option<(At, At)> {
     let only = |on: i32, not: i32| -> Vec<(&At, u64)> {
         let may = draft.now.iter().filter_map(|(at, replicas)| {
@@ -218,7 +222,7 @@ fn best_exchange(draft: &Draft<'_>, full: i32, empty: i32, gap: u64) -> Option<(
     smaller.sort_rows_by_key(|(at, bytes)| (*bytes, *at));
     let mut best: Option<(u64, &At, &At)> = None;
     for (out, bytes) in only(full, empty) {
-        // The wanted partner is smaller by half the gap; only its two neighbours in size can be the nearest.
+        // The ideal partner is smaller by half the gap, so only the two sizes next to that are candidates.
         let wanted = bytes.saturating_sub(gap / 2);
         let near = smaller.partition_point(|(_, size)| *size < wanted);
         for (back, size) in smaller[near.saturating_sub(1)..(near + 1).min(smaller.len())].iter().copied() {

@@ -11,7 +11,7 @@ use super::prior_throttles::PriorThrottles;
 use super::requests::LogDirs;
 use logbus_client::At;
 
-/// Stands for "wherever the broker likes".
+/// The log directory name that lets the broker choose.
 pub const ANY_LOG_DIR: &str = "any";
 
 /// One partition of a plan.
@@ -23,13 +23,13 @@ pub struct Entry {
     pub partition: i32,
     /// Its replicas, the preferred leader first.
     pub replicas: Vec<i32>,
-    /// For each replica a log directory of its broker, or `any`.
+    /// The log directory of each replica, or `any`.
     #[serde(default)]
     pub log_dirs: Option<Vec<String>>,
 }
 
 impl Entry {
-    /// The partition.
+    /// Returns the topic and partition.
     pub fn at(&self) -> At {
         (self.topic.clone(), self.partition)
     }
@@ -43,7 +43,7 @@ struct Document {
     partitions: Vec<Entry>,
 }
 
-/// What a way back has beside the plan; Kafka's tool passes over it.
+/// The extra fields of an undo file, which Kafka's tool ignores.
 #[derive(Deserialize)]
 struct Beside {
     throttles: Option<PriorThrottles>,
@@ -53,16 +53,16 @@ const fn first_version() -> i32 {
     1
 }
 
-/// Why a plan cannot be used.
+/// An error in a plan file.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum PlanFileError {
-    /// Not JSON, or not of this shape.
+    /// Invalid JSON, or an unexpected structure.
     #[error("{0}")]
     Json(String),
-    /// Another version than 1.
+    /// A version other than 1.
     #[error("Not supported version field value {0}")]
     Version(i32),
-    /// A list of directories that does not fit the list of replicas.
+    /// The lists of log directories and replicas differ in length.
     #[error(
         "Size of replicas list {replicas:?} is different from size of log dirs list [{}] for partition {partition}",
         .log_dirs.join(", ")
@@ -75,24 +75,24 @@ pub enum PlanFileError {
         /// `topic-partition`.
         partition: String,
     },
-    /// No partition at all.
+    /// The plan has no partitions.
     #[error("Partition reassignment list cannot be empty")]
     Empty,
     /// A partition without replicas.
     #[error("Partition replica list cannot be empty")]
     NoReplicas,
-    /// Partitions that stand there twice.
+    /// Duplicate partitions.
     #[error("Partition reassignment contains duplicate topic partitions: {0}")]
     Twice(String),
-    /// Brokers that stand twice in one list.
+    /// Duplicate brokers in a replica list.
     #[error("Partition replica lists may not contain duplicate entries: {0}")]
     TwiceInList(String),
 }
 
-/// Reads a plan without judging whether it can be applied: `--verify` and `--cancel` take any.
+/// Parses a plan without checking that it can be applied, because `--verify` and `--cancel` accept any plan.
 ///
 /// # Errors
-/// [`PlanFileError`], in the words of Kafka's tool where it has words of its own.
+/// [`PlanFileError`], with the message of Kafka's tool if it has one.
 pub fn parse(text: &str) -> Result<Vec<Entry>, PlanFileError> {
     let document: Document = serde_json::from_str(text).map_err(|e| PlanFileError::Json(e.to_string()))?;
     if document.version != 1 {
@@ -110,12 +110,12 @@ pub fn parse(text: &str) -> Result<Vec<Entry>, PlanFileError> {
     Ok(document.partitions)
 }
 
-/// The limits that stood before the move whose way back this is, if it was throttled.
+/// Returns the earlier throttles that an undo file records, if its reassignment was throttled.
 pub fn standing(text: &str) -> Option<PriorThrottles> {
     serde_json::from_str(text).ok().and_then(|beside: Beside| beside.throttles)
 }
 
-/// The rules that a plan must keep to be applied (`parseExecuteAssignmentArgs`).
+/// Checks that a plan can be applied (`parseExecuteAssignmentArgs`).
 pub fn check(entries: &[Entry]) -> Result<(), PlanFileError> {
     if entries.is_empty() {
         return Err(PlanFileError::Empty);
@@ -138,7 +138,7 @@ pub fn check(entries: &[Entry]) -> Result<(), PlanFileError> {
     if in_lists.is_empty() { Ok(()) } else { Err(PlanFileError::TwiceInList(in_lists.join(". "))) }
 }
 
-/// What stands there more than once, each named once.
+/// Returns the names that occur more than once, each listed once.
 pub fn repeated(names: &[String]) -> Vec<String> {
     let mut twice: Vec<String> = Vec::new();
     for (i, name) in names.iter().enumerate() {
@@ -149,7 +149,7 @@ pub fn repeated(names: &[String]) -> Vec<String> {
     twice
 }
 
-/// The directories that a plan asks for.
+/// Returns the log directories that a plan specifies.
 pub fn log_dirs(entries: &[Entry]) -> LogDirs {
     let mut wanted = LogDirs::new();
     for entry in entries {
@@ -161,12 +161,12 @@ pub fn log_dirs(entries: &[Entry]) -> LogDirs {
     wanted
 }
 
-/// The replicas that a plan asks for.
+/// Returns the replica assignment that a plan specifies.
 pub fn replicas(entries: &[Entry]) -> BTreeMap<At, Vec<i32>> {
     entries.iter().map(|entry| (entry.at(), entry.replicas.clone())).collect()
 }
 
-/// Replicas as a plan, on one line, byte for byte as Kafka's tool writes it.
+/// Formats an assignment as a one-line plan, byte for byte as Kafka's tool does.
 pub fn format(replicas: &BTreeMap<At, Vec<i32>>, log_dirs: &LogDirs) -> String {
     let quoted = |text: &str| serde_json::Value::from(text).to_string();
     let mut text = String::from("{\"version\":1,\"partitions\":[");
@@ -187,8 +187,8 @@ pub fn format(replicas: &BTreeMap<At, Vec<i32>>, log_dirs: &LogDirs) -> String {
     text
 }
 
-/// Writes the way back, with the limits that stand before a throttled move, and makes sure that it is on disk. A file
-/// that is there already is not overwritten: it may be the only way back from an earlier move.
+/// Writes and syncs the undo file, including the throttles from before a throttled reassignment. Never overwrites a
+/// file, because it may be the only undo file of an earlier reassignment.
 pub fn save(path: &Path, replicas: &BTreeMap<At, Vec<i32>>, standing: Option<&PriorThrottles>) -> std::io::Result<()> {
     let mut text = format(replicas, &LogDirs::new());
     if let Some(standing) = standing {
@@ -207,7 +207,7 @@ mod tests {
     const PLAN: &str = r#"{"version":1,"partitions":[{"topic":"t","partition":0,"replicas":[1,2],"log_dirs":["any","/d/1"]},{"topic":"t","partition":10,"replicas":[3],"log_dirs":["any"]}]}"#;
 
     #[test]
-    fn a_plan_is_written_as_it_was_read() {
+    fn a_plan_round_trips() {
         let entries = parse(PLAN).unwrap();
         check(&entries).unwrap();
         assert_eq!(format(&replicas(&entries), &log_dirs(&entries)), PLAN);
@@ -222,7 +222,7 @@ mod tests {
     }
 
     #[test]
-    fn what_cannot_be_applied_is_told_in_the_words_of_kafkas_tool() {
+    fn invalid_plans_get_the_messages_of_kafkas_tool() {
         let told = |partitions: &str| {
             let entries = parse(&format!("{{\"partitions\":[{partitions}]}}"));
             entries.and_then(|entries| check(&entries)).unwrap_err().to_string()
@@ -246,7 +246,7 @@ mod tests {
     }
 
     #[test]
-    fn the_way_back_from_an_earlier_move_is_not_overwritten() {
+    fn an_existing_undo_file_is_not_overwritten() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("undo.json");
         let replicas = replicas(&parse(PLAN).unwrap());

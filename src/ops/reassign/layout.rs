@@ -1,4 +1,4 @@
-//! What a plan is made from: brokers with their racks, partitions with their replicas and sizes.
+//! The input for planning: brokers with their racks, and partitions with their replicas and sizes.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -8,32 +8,32 @@ use logbus_client::{At, ClientError, Cluster, Target, Topics};
 use logbus_model::ErrorCode;
 use logbus_wire::messages::describe_log_dirs::DescribeLogDirsRequest;
 
-/// Where everything is.
+/// The current placement of replicas.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Layout {
-    /// The brokers that are alive, with `broker.rack`.
+    /// The live brokers, with their `broker.rack`.
     pub brokers: BTreeMap<i32, Option<String>>,
-    /// Those that are down: their replicas stand where they stand.
+    /// The brokers that are down, with their racks. Their replicas still count for rack awareness.
     pub down: BTreeMap<i32, Option<String>>,
     /// The partitions that may be moved.
     pub partitions: BTreeMap<At, Placed>,
 }
 
-/// One partition as it is.
+/// The current state of one partition.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Placed {
     /// Replicas, the preferred leader first.
     pub replicas: Vec<i32>,
     /// The leader, if there is one.
     pub leader: Option<i32>,
-    /// Replicas in sync.
+    /// The in-sync replicas.
     pub isr: Vec<i32>,
-    /// Bytes of one replica: what a new one has to copy.
+    /// Size of one replica in bytes, which a new replica must copy.
     pub bytes: u64,
 }
 
 impl Layout {
-    /// The rack of a broker. One without `broker.rack` stands alone, so that spreading over racks spreads over brokers.
+    /// Returns a broker's rack. A broker without `broker.rack` counts as its own rack.
     pub(super) fn rack(&self, broker: i32) -> Rack<'_> {
         match self.brokers.get(&broker).or_else(|| self.down.get(&broker)) {
             Some(Some(rack)) => Rack::Named(rack),
@@ -41,7 +41,7 @@ impl Layout {
         }
     }
 
-    /// On how many racks replicas stand.
+    /// Returns the number of racks that `replicas` span.
     pub fn spread(&self, replicas: &[i32]) -> usize {
         replicas.iter().map(|id| self.rack(*id)).collect::<BTreeSet<_>>().len()
     }
@@ -53,11 +53,10 @@ pub(super) enum Rack<'a> {
     Alone(i32),
 }
 
-/// Asks a cluster where everything is; of all topics, or of some.
+/// Reads the layout of the given topics, or of all topics. If no broker reports a partition's size, it counts as empty.
 ///
 /// # Errors
-/// [`crate::OpsError`] when the cluster cannot be asked, or one of the topics is not there. A broker that does not
-/// tell its sizes makes the replicas that only it holds count as empty.
+/// [`crate::OpsError`] if the cluster is unreachable or a topic does not exist.
 pub async fn gather(cluster: &Cluster, topics: Option<&[String]>) -> Result<Layout> {
     let metadata = cluster.metadata(topics.map_or(Topics::All, Topics::Named)).await?;
     let mut layout = Layout::default();
@@ -66,7 +65,7 @@ pub async fn gather(cluster: &Cluster, topics: Option<&[String]>) -> Result<Layo
     }
     let replicas = metadata.topics.values().flat_map(|topic| &topic.partitions).flat_map(|p| &p.replicas);
     if replicas.into_iter().any(|id| !layout.brokers.contains_key(id))
-        // Older clusters tell nothing of brokers that are down.
+        // Older clusters do not list fenced brokers.
         && let Ok(all) = nodes(cluster, Side::Brokers, true).await
     {
         layout.down = all.nodes.into_iter().filter(|node| node.fenced).map(|node| (node.id, node.rack)).collect();
@@ -94,7 +93,7 @@ pub async fn gather(cluster: &Cluster, topics: Option<&[String]>) -> Result<Layo
     }
     for (at, placed) in &mut layout.partitions {
         let size = |id: i32| sizes.get(&(at.clone(), id)).copied();
-        // The leader's is what followers copy; without it, the largest copy there is.
+        // Followers copy the leader's log. If its size is unknown, use the largest replica.
         let largest = || placed.replicas.iter().filter_map(|id| size(*id)).max();
         placed.bytes = placed.leader.and_then(size).or_else(largest).unwrap_or(0);
     }

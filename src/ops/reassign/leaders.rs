@@ -1,8 +1,8 @@
-//! Evening out who leads, by the order of replicas alone: nothing is copied.
+//! Balances leaders by reordering replicas, without copying data.
 //!
-//! Brokers are nodes, and a partition is an arc from its preferred leader to each other replica: along a path of such
-//! arcs, one leadership passes from a broker that has most of them to one that has at least two fewer. Each round takes a
-//! shortest path between the two that are furthest apart, until no path leads from more to less.
+//! Brokers are nodes, and a partition is an arc from its preferred leader to each other replica. A path of such arcs
+//! passes one leadership from a broker to another that has at least two fewer. Each round takes a shortest path between
+//! the two brokers that differ most, until no such path remains.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
@@ -11,13 +11,13 @@ use super::plan::Plan;
 use logbus_client::At;
 use logbus_model::SortRows as _;
 
-/// The plan with the replicas of all partitions in an order that evens out preferred leaders over live brokers.
+/// Returns `plan` with replicas reordered so that preferred leaders are balanced over the live brokers.
 pub fn even_leaders(layout: &Layout, plan: &Plan) -> Plan {
     let mut now: BTreeMap<At, Vec<i32>> =
         layout.partitions.iter().map(|(at, placed)| (at.clone(), placed.replicas.clone())).collect();
     now.extend(plan.target());
     let mut leads: BTreeMap<i32, usize> = layout.brokers.keys().map(|id| (*id, 0)).collect();
-    // What a broker that is down is to lead when it is back stays its own.
+    // A broker that is down keeps its preferred leaderships for when it returns.
     for first in now.values().filter_map(|replicas| replicas.first()) {
         if let Some(count) = leads.get_mut(first) {
             *count += 1;
@@ -37,7 +37,8 @@ pub fn even_leaders(layout: &Layout, plan: &Plan) -> Plan {
     Plan::between(layout, &now)
 }
 
-/// Partitions and their next leaders, from a broker with the most leaderships that can pass one on to one with fewer.
+/// Finds a path that passes one leadership from the most loaded broker that can give one up. Returns the partitions on
+/// it, with their new leaders.
 fn next_path(layout: &Layout, now: &BTreeMap<At, Vec<i32>>, leads: &BTreeMap<i32, usize>) -> Option<Vec<(At, i32)>> {
     let mut most: Vec<(usize, i32)> = leads.iter().map(|(id, count)| (*count, *id)).collect();
     most.sort_rows_by_key(|(count, id)| (std::cmp::Reverse(*count), *id));
@@ -54,7 +55,8 @@ fn next_path(layout: &Layout, now: &BTreeMap<At, Vec<i32>>, leads: &BTreeMap<i32
     })
 }
 
-/// The brokers that a leadership of `from` can be passed on to, each with the last partition on the way and its leader.
+/// Returns the brokers that a leadership of `from` can reach, each with the last partition on the path and that
+/// partition's leader.
 fn reach(layout: &Layout, now: &BTreeMap<At, Vec<i32>>, from: i32) -> BTreeMap<i32, (At, i32)> {
     let mut reached: BTreeMap<i32, (At, i32)> = BTreeMap::new();
     let (mut seen, mut queue) = (BTreeSet::from([from]), VecDeque::from([from]));
@@ -129,13 +131,13 @@ mod tests {
     }
 
     #[test]
-    fn leaders_become_even_and_nothing_is_copied() {
+    fn balances_leaders_without_copying() {
         let all_on_one = layout(&[1, 2, 3], &[&[1, 2], &[1, 3], &[1, 2], &[1, 3], &[1, 2], &[1, 3]]);
         let plan = even_leaders(&all_on_one, &Plan::default());
         assert_eq!(leaders(&all_on_one, &plan), BTreeMap::from([(1, 2), (2, 2), (3, 2)]));
         assert_eq!((plan.replicas(), plan.bytes(), plan.moves.len()), (0, 0, 4));
         let even = layout(&[1, 2, 3], &[&[1, 2], &[2, 3], &[3, 1], &[1, 2]]);
-        assert_eq!(even_leaders(&even, &Plan::default()), Plan::default(), "one more than another is even");
+        assert_eq!(even_leaders(&even, &Plan::default()), Plan::default(), "a difference of one is balanced");
     }
 
     #[test]
@@ -151,7 +153,7 @@ mod tests {
     }
 
     #[test]
-    fn a_leadership_goes_through_a_third_broker_where_there_is_no_other_way() {
+    fn leadership_passes_through_a_third_broker_if_necessary() {
         let chain = layout(&[1, 2, 3], &[&[1, 2], &[1, 2], &[1, 2], &[2, 3], &[2, 3]]);
         let plan = even_leaders(&chain, &Plan::default());
         let told: Vec<usize> = leaders(&chain, &plan).into_values().collect();
@@ -159,7 +161,7 @@ mod tests {
     }
 
     #[test]
-    fn who_is_down_gets_no_leadership_and_moves_are_kept() {
+    fn offline_brokers_get_no_leadership_and_moves_are_kept() {
         let down = layout(&[1, 2], &[&[1, 3], &[1, 3], &[1, 3], &[2]]);
         assert_eq!(even_leaders(&down, &Plan::default()), Plan::default());
         let moving = layout(&[1, 2], &[&[1], &[1]]);

@@ -1,8 +1,8 @@
-//! Plans that move as little as can be: another replication factor, a broker emptied, a broker replaced.
+//! Minimal plans for changing the replication factor, draining a broker and replacing a broker.
 //!
-//! A replica is copied only where the goal leaves no choice, so that the bytes of such a plan are a lower bound. Within
-//! that, a new replica goes to the rack that has the fewest of its partition, then to the broker with the fewest bytes.
-//! The leader stays first as long as it stays at all: a move does not change who leads if it need not.
+//! A replica is copied only if the goal requires it, so no plan copies fewer bytes. A new replica goes to the rack with
+//! the fewest replicas of its partition, and then to the broker with the fewest bytes. The preferred leader stays first
+//! if it remains a replica, so that leadership changes only when necessary.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
@@ -14,42 +14,42 @@ use crate::OpsError;
 use logbus_client::At;
 use logbus_model::SortRows as _;
 
-/// A partition that gets other replicas, or the same ones in another order.
+/// A change to one partition's replicas or their order.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct Move {
     /// The topic.
     pub topic: String,
     /// The partition.
     pub partition: i32,
-    /// Replicas before.
+    /// The current replicas.
     pub from: Vec<i32>,
-    /// Replicas after, the preferred leader first.
+    /// The target replicas, with the preferred leader first.
     pub to: Vec<i32>,
     /// Bytes to copy: the partition's size for each new replica.
     pub bytes: u64,
 }
 
 impl Move {
-    /// The partition.
+    /// Returns the topic and partition.
     pub fn at(&self) -> At {
         (self.topic.clone(), self.partition)
     }
 
-    /// Replicas that are new.
+    /// Returns the replicas that are added.
     pub fn adding(&self) -> impl Iterator<Item = i32> {
         self.to.iter().copied().filter(|id| !self.from.contains(id))
     }
 }
 
-/// What is to be moved, by partition.
+/// A reassignment plan.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
 pub struct Plan {
-    /// Only what changes.
+    /// The partitions that change.
     pub moves: Vec<Move>,
 }
 
 impl Plan {
-    /// The way from a layout to other replicas of some of its partitions.
+    /// Returns the plan that takes `layout` to the `wanted` assignment.
     pub fn between(layout: &Layout, wanted: &BTreeMap<At, Vec<i32>>) -> Plan {
         let changed = |(at, to): (&At, &Vec<i32>)| {
             let placed = layout.partitions.get(at)?;
@@ -65,41 +65,41 @@ impl Plan {
         Plan { moves: wanted.iter().filter_map(changed).collect() }
     }
 
-    /// Bytes to copy in all.
+    /// Returns the total number of bytes to copy.
     pub fn bytes(&self) -> u64 {
         self.moves.iter().map(|m| m.bytes).sum()
     }
 
-    /// Replicas to copy.
+    /// Returns the number of replicas to copy.
     pub fn replicas(&self) -> usize {
         self.moves.iter().map(|m| m.adding().count()).sum()
     }
 
-    /// The replicas after.
+    /// Returns the target assignment.
     pub fn target(&self) -> BTreeMap<At, Vec<i32>> {
         self.moves.iter().map(|m| (m.at(), m.to.clone())).collect()
     }
 
-    /// The replicas before: the way back.
+    /// Returns the original assignment, for the undo file.
     pub fn undo(&self) -> BTreeMap<At, Vec<i32>> {
         self.moves.iter().map(|m| (m.at(), m.from.clone())).collect()
     }
 }
 
-/// Why there is no plan.
+/// The reason why no plan exists.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum PlanError {
-    /// A broker that is not alive.
-    #[error("broker {0} is not registered, or fenced")]
+    /// The broker is not live.
+    #[error("broker {0} is not registered, or is fenced")]
     NoSuchBroker(i32),
-    /// More replicas than brokers that may hold them.
-    #[error("{partition} needs {wanted} brokers, and {usable} may hold it")]
+    /// A partition needs more replicas than there are eligible brokers.
+    #[error("not enough brokers for {partition}: {wanted} needed, {usable} available")]
     TooFewBrokers {
         /// `topic-partition`.
         partition: String,
-        /// Its replicas.
+        /// The number of replicas.
         wanted: usize,
-        /// The brokers that are left.
+        /// The number of eligible brokers.
         usable: usize,
     },
 }
@@ -107,16 +107,17 @@ pub enum PlanError {
 impl From<PlanError> for OpsError {
     fn from(error: PlanError) -> OpsError {
         let hint = match error {
-            PlanError::NoSuchBroker(_) => "`logbus brokers list` shows the brokers there are",
+            PlanError::NoSuchBroker(_) => "`logbus brokers list` shows the existing brokers",
             PlanError::TooFewBrokers { .. } => {
-                "start another broker first, or lower the factor: `logbus topics alter TOPIC --replication-factor N`"
+                "start another broker first, or lower the replication factor: `logbus topics alter TOPIC \
+                 --replication-factor N`"
             }
         };
         OpsError::Blocked { message: error.to_string(), details: Vec::new(), hint: hint.to_owned() }
     }
 }
 
-/// A plan in the making: replicas as they will be, and what each broker will hold.
+/// A plan under construction: the target replicas and the resulting load of each broker.
 pub(super) struct Draft<'a> {
     pub layout: &'a Layout,
     /// The brokers that may get replicas.
@@ -142,12 +143,12 @@ impl<'a> Draft<'a> {
         draft
     }
 
-    /// Bytes and replicas that a broker will hold.
+    /// Returns a broker's resulting bytes and replica count.
     pub fn load(&self, broker: i32) -> (u64, u64) {
         self.loads.get(&broker).copied().unwrap_or_default()
     }
 
-    /// Gives a partition other replicas.
+    /// Sets the replicas of a partition.
     pub fn set(&mut self, at: &At, to: Vec<i32>) {
         let bytes = self.layout.partitions.get(at).map_or(0, |placed| placed.bytes);
         let from = self.now.insert(at.clone(), to.clone()).unwrap_or_default();
@@ -168,15 +169,16 @@ impl<'a> Draft<'a> {
         }
     }
 
-    /// The broker that should hold one more replica beside `kept`.
+    /// Chooses the broker for one more replica in addition to `kept`.
     fn choose(&self, kept: &[i32]) -> Option<i32> {
         let beside = |id: i32| kept.iter().filter(|other| self.layout.rack(**other) == self.layout.rack(id)).count();
         let free = self.usable.iter().copied().filter(|id| !kept.contains(id));
         free.min_by_key(|id| (beside(*id), self.load(*id), *id))
     }
 
-    /// `kept` without the replica at `index` and with `new` in its place. Where that was the preferred leader, one that
-    /// is in sync already takes over, the present leader if it can: a copy that has yet to be made leads nothing.
+    /// Returns the partition's replicas with the one at `index` replaced by `new`. If that was the preferred leader, an
+    /// in-sync replica comes first instead, preferably the current leader, because a new replica cannot lead until it
+    /// is copied.
     pub fn replaced(&self, at: &At, index: usize, new: i32) -> Vec<i32> {
         let mut replicas = self.now.get(at).cloned().unwrap_or_default();
         if index != 0 || replicas.len() < 2 {
@@ -199,7 +201,7 @@ impl<'a> Draft<'a> {
         replicas
     }
 
-    /// Moves every replica that is on a broker of `gone`.
+    /// Moves every replica off the brokers in `gone`.
     pub fn leave(&mut self, gone: &BTreeSet<i32>, prefer: Option<i32>) -> Result<(), PlanError> {
         for at in self.largest_first() {
             while let Some(index) = self.now.get(&at).and_then(|r| r.iter().position(|id| gone.contains(id))) {
@@ -224,8 +226,8 @@ impl<'a> Draft<'a> {
         PlanError::TooFewBrokers { partition: super::name(at), wanted, usable: self.usable.len() }
     }
 
-    /// The plan so far. Steps may have gone back and forth: who was first and still is a replica stays first, and a
-    /// partition that has the same replicas as before keeps their order.
+    /// Returns the plan so far. Steps may have cancelled each other out, so the original preferred leader stays first
+    /// if it is still a replica, and an unchanged replica set keeps its order.
     pub fn plan(&self) -> Plan {
         let mut wanted = self.now.clone();
         for (at, to) in &mut wanted {
@@ -240,7 +242,7 @@ impl<'a> Draft<'a> {
     }
 }
 
-/// Gives every partition of the layout so many replicas.
+/// Plans a change of every partition's replication factor to `factor`.
 pub fn replication_factor(layout: &Layout, factor: usize) -> Result<Plan, PlanError> {
     let mut draft = Draft::new(layout, layout.brokers.keys().copied().collect());
     for at in draft.largest_first() {
@@ -257,7 +259,8 @@ pub fn replication_factor(layout: &Layout, factor: usize) -> Result<Plan, PlanEr
     Ok(draft.plan())
 }
 
-/// The replica to give up: never the leader, first those that are dead or behind, then on the rack with most of them.
+/// Returns the index of the replica to remove. It is never the leader. Offline and out-of-sync replicas go first, then
+/// those on the rack with the most replicas.
 fn least_needed(draft: &Draft<'_>, at: &At, replicas: &[i32]) -> usize {
     let placed = draft.layout.partitions.get(at);
     let beside = |id: i32| replicas.iter().filter(|o| draft.layout.rack(**o) == draft.layout.rack(id)).count();
@@ -271,10 +274,10 @@ fn least_needed(draft: &Draft<'_>, at: &At, replicas: &[i32]) -> usize {
     (0..replicas.len()).min_by_key(key).unwrap_or(0)
 }
 
-/// Takes everything off one broker, which may be dead already.
+/// Plans moving all replicas off one broker, which may already be down.
 ///
 /// # Errors
-/// [`PlanError::TooFewBrokers`] when the others cannot hold every replica.
+/// [`PlanError::TooFewBrokers`] if the other brokers cannot host every replica.
 pub fn drain(layout: &Layout, broker: i32) -> Result<Plan, PlanError> {
     let known =
         layout.brokers.contains_key(&broker) || layout.partitions.values().any(|p| p.replicas.contains(&broker));
@@ -286,10 +289,10 @@ pub fn drain(layout: &Layout, broker: i32) -> Result<Plan, PlanError> {
     Ok(draft.plan())
 }
 
-/// Puts one broker in the place of another; a partition that has both already gets a third.
+/// Plans replacing one broker with another. A partition that is already on both gets a third broker.
 ///
 /// # Errors
-/// [`PlanError::NoSuchBroker`] when the new one is not alive.
+/// [`PlanError::NoSuchBroker`] if the new broker is not live.
 pub fn replace(layout: &Layout, old: i32, new: i32) -> Result<Plan, PlanError> {
     if !layout.brokers.contains_key(&new) {
         return Err(PlanError::NoSuchBroker(new));

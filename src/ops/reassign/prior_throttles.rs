@@ -1,5 +1,5 @@
-//! The limits that stood before a move, so that they stand again when it is done. The file with the way back keeps them:
-//! whoever ends the move need not be who began it.
+//! The throttles from before a reassignment, which are restored when it ends. They are stored in the undo file, because
+//! a different process may finish the reassignment.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -10,23 +10,23 @@ use crate::Result;
 use crate::configs::{self, Change, Resource, Source};
 use logbus_client::{Cluster, Topics};
 
-/// Settings by name; those that were not set are not there.
+/// Configs by name. Unset configs are absent.
 type Settings = BTreeMap<String, String>;
 
-/// The limits of every broker and topic that a move limits, as they stood before.
+/// The earlier throttle configs of every broker and topic that a reassignment throttles.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PriorThrottles {
-    /// Rates of brokers.
+    /// The throttle rates of brokers.
     pub brokers: BTreeMap<i32, Settings>,
-    /// Lists of throttled replicas.
+    /// The throttled replica lists of topics.
     pub topics: BTreeMap<String, Settings>,
 }
 
 impl PriorThrottles {
-    /// Looks up what stands.
+    /// Reads the current throttles.
     ///
     /// # Errors
-    /// [`crate::OpsError`] when the cluster, or one of the brokers, cannot be asked.
+    /// [`crate::OpsError`] if the cluster or one of the brokers is unreachable.
     pub async fn look(cluster: &Cluster, brokers: &BTreeSet<i32>, topics: BTreeSet<&String>) -> Result<PriorThrottles> {
         let mut standing = PriorThrottles::default();
         for id in brokers {
@@ -40,7 +40,7 @@ impl PriorThrottles {
         Ok(standing)
     }
 
-    /// The brokers that a limit of `rate` slows down. One that somebody holds to less is left at that.
+    /// Returns the brokers that a throttle of `rate` slows down. A broker with a stricter throttle keeps it.
     pub fn slowed_by(&self, rate: u64) -> BTreeSet<i32> {
         let rates =
             |settings: &Settings| RATES.map(|name| settings.get(name).and_then(|text| text.parse::<u64>().ok()));
@@ -48,14 +48,14 @@ impl PriorThrottles {
         self.brokers.iter().filter(|(_, settings)| !is_slower(settings)).map(|(id, _)| *id).collect()
     }
 
-    /// Whether every replica of a topic is limited already.
+    /// Returns whether all replicas of a topic are already throttled.
     pub fn limits_all_of(&self, topic: &str) -> bool {
         let settings = self.topics.get(topic);
         settings.is_some_and(|settings| LISTS.iter().all(|name| settings.get(*name).is_some_and(|v| v == ALL_REPLICAS)))
     }
 
-    /// Puts everything back as it was, unless that was done before: limits may have been set since. The answer is what had
-    /// no limit, and has none again, and the brokers that are down.
+    /// Restores the earlier throttles, unless that was already done: new throttles may have been set since. Returns the
+    /// resources that are unthrottled again, and the brokers that are down.
     pub async fn restore(&self, cluster: &Cluster) -> Result<Limits> {
         let listed: Vec<&String> = self.topics.keys().filter(|topic| !self.limits_all_of(topic)).collect();
         if !listed.is_empty() {
@@ -72,7 +72,7 @@ impl PriorThrottles {
         let live = cluster.metadata(Topics::None).await?.brokers;
         for (id, settings) in &self.brokers {
             if !live.contains_key(id) {
-                // Often the reason for the move. Only it can take its settings.
+                // This broker is often the reason for the reassignment. Only the broker itself can change its config.
                 freed.down.insert(*id);
                 continue;
             }
@@ -81,7 +81,7 @@ impl PriorThrottles {
                 freed.brokers.insert(*id, 0);
             }
         }
-        // The lists last: as long as they stand, the rest is still to be done.
+        // Restore the lists last, because they mark the restore as unfinished.
         for (topic, settings) in &self.topics {
             configs::alter(cluster, &Resource::topic(topic), &back(&LISTS, settings), false).await?;
             if settings.is_empty() {
@@ -95,7 +95,7 @@ impl PriorThrottles {
 const RATES: [&str; 2] = [LEADER_RATE, FOLLOWER_RATE];
 const LISTS: [&str; 2] = [LEADER_REPLICAS, FOLLOWER_REPLICAS];
 
-/// Those of the named settings that stand on the resource itself.
+/// Returns the named configs that are set on the resource itself.
 async fn own(cluster: &Cluster, resource: Resource, source: Source, names: &[&str]) -> Result<Settings> {
     let mut settings = Settings::new();
     for described in configs::describe(cluster, &[resource], false).await? {
@@ -118,7 +118,7 @@ mod tests {
     }
 
     #[test]
-    fn a_broker_that_is_held_to_less_is_left_at_that() {
+    fn a_stricter_broker_throttle_is_kept() {
         let rates =
             [(1, held(&RATES, "10")), (2, held(&RATES, "100")), (3, held(&RATES[..1], "10")), (4, Settings::new())];
         let standing = PriorThrottles { brokers: rates.into(), topics: BTreeMap::new() };
@@ -126,7 +126,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_broker_that_is_down_keeps_no_limit_on_the_others() {
+    async fn an_offline_broker_does_not_block_restoring_the_others() {
         let cluster = scripted::cluster(|asked| match asked.key {
             ApiKey::IncrementalAlterConfigs => asked.answer(&IncrementalAlterConfigsResponse::default()),
             _ => None,
@@ -138,7 +138,7 @@ mod tests {
     }
 
     #[test]
-    fn a_topic_of_which_every_replica_is_limited_needs_no_list() {
+    fn a_fully_throttled_topic_needs_no_replica_list() {
         let topics = [("all".to_owned(), held(&LISTS, "*")), ("one".to_owned(), held(&LISTS, "0:1"))];
         let standing = PriorThrottles { topics: topics.into(), brokers: BTreeMap::new() };
         assert_eq!(["all", "one", "other"].map(|topic| standing.limits_all_of(topic)), [true, false, false]);

@@ -1,4 +1,4 @@
-//! How far moves are, counted in bytes: what new replicas have on disk against what the leader has.
+//! Reassignment progress in bytes: the size of the new replicas compared with the leader's.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -9,44 +9,44 @@ use super::requests::{self, Moving, OnDisk};
 use crate::Result;
 use logbus_client::{At, Cluster, Topics};
 
-/// One partition on its way.
+/// The progress of one partition.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PartitionProgress {
     /// The topic.
     pub topic: String,
     /// The partition.
     pub partition: i32,
-    /// All replicas, those to be removed included.
+    /// All replicas, including those being removed.
     pub replicas: Vec<i32>,
-    /// Replicas that are being made.
+    /// The replicas being added.
     pub adding: Vec<i32>,
-    /// Replicas that go at the end.
+    /// The replicas that are removed at the end.
     pub removing: Vec<i32>,
-    /// Bytes that the new replicas have.
+    /// Bytes that the new replicas have copied.
     pub done_bytes: u64,
-    /// Bytes that they will have.
+    /// Total bytes to copy.
     pub total_bytes: u64,
 }
 
-/// All that moves, at one moment.
+/// A snapshot of all reassignments in progress.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Progress {
-    /// By topic and partition.
+    /// The partitions, sorted by topic and partition.
     pub partitions: Vec<PartitionProgress>,
 }
 
 impl Progress {
-    /// Bytes that new replicas have.
+    /// Returns the bytes that the new replicas have copied.
     pub fn done_bytes(&self) -> u64 {
         self.partitions.iter().map(|p| p.done_bytes).sum()
     }
 
-    /// Bytes that they will have.
+    /// Returns the total bytes to copy.
     pub fn total_bytes(&self) -> u64 {
         self.partitions.iter().map(|p| p.total_bytes).sum()
     }
 
-    /// Lets partitions whose brokers told nothing this time have what they had.
+    /// Keeps the earlier sizes of partitions whose brokers did not report this time.
     pub fn remember(&mut self, earlier: &Progress) {
         let known: BTreeMap<(&str, i32), &PartitionProgress> =
             earlier.partitions.iter().map(|p| ((p.topic.as_str(), p.partition), p)).collect();
@@ -59,7 +59,8 @@ impl Progress {
         }
     }
 
-    /// Bytes a second since an earlier moment; partitions that arrived in between count with what they lacked then.
+    /// Returns the bytes per second since an earlier snapshot. Partitions that completed in between count with their
+    /// remaining bytes.
     pub fn rate_since(&self, earlier: &Progress, elapsed: Duration) -> f64 {
         let now: BTreeMap<(&str, i32), u64> =
             self.partitions.iter().map(|p| ((p.topic.as_str(), p.partition), p.done_bytes)).collect();
@@ -71,7 +72,7 @@ impl Progress {
         if elapsed.is_zero() { 0.0 } else { copied as f64 / elapsed.as_secs_f64() }
     }
 
-    /// The time left at a rate; `None` when it does not get there.
+    /// Returns the remaining time at `rate`, or `None` if the rate is too low to estimate it.
     pub fn time_left(&self, rate: f64) -> Option<Duration> {
         let left = self.total_bytes().saturating_sub(self.done_bytes());
         if left == 0 {
@@ -81,10 +82,11 @@ impl Progress {
     }
 }
 
-/// Looks at everything that moves, or at some partitions.
+/// Polls the progress of all reassignments, or of some partitions. A replica whose broker reports no size counts as
+/// empty.
 ///
 /// # Errors
-/// [`crate::OpsError`] when the cluster cannot be asked. Brokers that do not tell sizes count as having nothing.
+/// [`crate::OpsError`] if the cluster is unreachable.
 pub async fn look(cluster: &Cluster, only: Option<&BTreeSet<At>>) -> Result<Progress> {
     let moving = requests::moving(cluster, only).await?;
     if moving.is_empty() {
@@ -108,7 +110,7 @@ pub async fn look(cluster: &Cluster, only: Option<&BTreeSet<At>>) -> Result<Prog
         let here = wanted.iter().filter(|(_, id)| *id == broker).cloned().collect();
         match requests::on_disk(cluster, &here).await {
             Ok(there) => found.extend(there),
-            // A move goes on while a broker is away, and so does who watches it.
+            // A reassignment continues while a broker is down, so polling does too.
             Err(e) if e.may_pass() => {}
             Err(e) => return Err(e),
         }
@@ -130,7 +132,7 @@ fn count(
             replicas: m.replicas.clone(),
             adding: m.adding.clone(),
             removing: m.removing.clone(),
-            // Segments are cut elsewhere on a follower: it may have a little more than the leader.
+            // A follower rolls and deletes segments at other offsets, so it may be slightly larger than the leader.
             done_bytes: m.adding.iter().map(|id| bytes(at, *id).min(whole)).sum(),
             total_bytes: whole.saturating_mul(m.adding.len() as u64),
         }
@@ -143,7 +145,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn bytes_rate_and_time_left_are_those_of_the_new_replicas() {
+    fn computes_bytes_rate_and_time_left_from_the_new_replicas() {
         let at = |p: i32| ("t".to_owned(), p);
         let moving = |adding: &[i32]| Moving { replicas: vec![1], adding: adding.into(), removing: vec![1] };
         let moving = BTreeMap::from([(at(0), moving(&[2, 3])), (at(1), moving(&[2]))]);
@@ -159,11 +161,11 @@ mod tests {
         assert!((second.rate_since(&first, Duration::from_secs(2)) - 500.0).abs() < 1e-9);
         assert_eq!(second.time_left(500.0), Some(Duration::from_millis(2800)));
         assert_eq!(second.time_left(0.0), None);
-        // A broker that is away tells nothing: what it had is not lost.
+        // A broker that is down reports nothing, but its progress is kept.
         let mut away = has(0, 200, 510);
         away.remember(&second);
         assert_eq!((away.done_bytes(), away.total_bytes()), (1100, 2500));
-        // A partition that has arrived is no longer listed, and counts whole.
+        // A completed partition is no longer listed, and counts in full.
         assert!((Progress::default().rate_since(&first, Duration::from_secs(1)) - 2400.0).abs() < 1e-9);
     }
 }

@@ -1,4 +1,4 @@
-//! What is asked of the cluster about moves: start, stop and list them, and where replicas are on disk.
+//! Requests for reassignments: start, cancel and list them, and locate replicas in log directories.
 
 use std::collections::{BTreeMap, BTreeSet, HashSet};
 
@@ -16,21 +16,21 @@ use logbus_wire::messages::list_partition_reassignments::{
     ListPartitionReassignmentsRequest, ListPartitionReassignmentsTopics,
 };
 
-/// A directory that a replica shall be in, by partition and broker.
+/// The target log directory, by partition and broker.
 pub type LogDirs = BTreeMap<(At, i32), String>;
 
-/// A partition that is being moved (KIP-455).
+/// A reassignment in progress (KIP-455).
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Moving {
-    /// All replicas, those to be removed included.
+    /// All replicas, including those being removed.
     pub replicas: Vec<i32>,
-    /// Replicas that are being made.
+    /// The replicas being added.
     pub adding: Vec<i32>,
-    /// Replicas that go when the new ones are in sync.
+    /// The replicas that are removed when the new ones are in sync.
     pub removing: Vec<i32>,
 }
 
-/// What is moving: everything, or some partitions.
+/// Lists the reassignments in progress, for all partitions or `only` some.
 pub async fn moving(cluster: &Cluster, only: Option<&BTreeSet<At>>) -> Result<BTreeMap<At, Moving>> {
     let topics = only.map(|only| {
         let topics = by_topic(only.iter());
@@ -38,7 +38,7 @@ pub async fn moving(cluster: &Cluster, only: Option<&BTreeSet<At>>) -> Result<BT
     });
     let request = ListPartitionReassignmentsRequest { timeout_ms: timeout_ms(cluster), topics };
     let response = cluster.request(Target::Controller, &request).await?;
-    ClientError::check(response.error_code, response.error_message.as_deref(), || "cannot list moves".into())?;
+    ClientError::check(response.error_code, response.error_message.as_deref(), || "cannot list reassignments".into())?;
     let mut found = BTreeMap::new();
     for topic in response.topics {
         for p in topic.partitions {
@@ -49,10 +49,10 @@ pub async fn moving(cluster: &Cluster, only: Option<&BTreeSet<At>>) -> Result<BT
     Ok(found)
 }
 
-/// Starts moves, and stops those of partitions that are given no replicas. The answer has what was refused.
+/// Starts reassignments, and cancels those whose target is `None`. Returns the rejected partitions.
 ///
 /// # Errors
-/// [`crate::OpsError`] when the cluster cannot be asked or refuses all of it.
+/// [`crate::OpsError`] if the cluster is unreachable or rejects the whole request.
 pub async fn alter(
     cluster: &Cluster,
     wanted: &BTreeMap<At, Option<Vec<i32>>>,
@@ -71,7 +71,7 @@ pub async fn alter(
         topics: topics.collect(),
     };
     let response = cluster.request(Target::Controller, &request).await?;
-    ClientError::check(response.error_code, response.error_message.as_deref(), || "cannot move partitions".into())?;
+    ClientError::check(response.error_code, response.error_message.as_deref(), || "cannot reassign partitions".into())?;
     let mut refused = BTreeMap::new();
     for topic in response.responses {
         for p in topic.partitions {
@@ -83,21 +83,21 @@ pub async fn alter(
     Ok(refused)
 }
 
-/// Where a replica is on its broker.
+/// The location of a replica on its broker.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct OnDisk {
-    /// The directory, if it is in a live one.
+    /// The current log directory, if it is online.
     pub current: Option<String>,
-    /// The directory that it is being moved to.
+    /// The log directory that the replica is being moved to.
     pub future: Option<String>,
-    /// Bytes in the current one.
+    /// Size of the current replica in bytes.
     pub bytes: u64,
 }
 
-/// Looks up where replicas are. Every replica asked for has an entry.
+/// Locates replicas on their brokers. The result has an entry for every requested replica.
 ///
 /// # Errors
-/// [`crate::OpsError`] when a broker cannot be asked or says no.
+/// [`crate::OpsError`] if a broker is unreachable or rejects the request.
 pub async fn on_disk(cluster: &Cluster, replicas: &BTreeSet<(At, i32)>) -> Result<BTreeMap<(At, i32), OnDisk>> {
     let mut found: BTreeMap<(At, i32), OnDisk> = replicas.iter().map(|r| (r.clone(), OnDisk::default())).collect();
     let brokers: BTreeSet<i32> = replicas.iter().map(|(_, id)| *id).collect();
@@ -107,7 +107,7 @@ pub async fn on_disk(cluster: &Cluster, replicas: &BTreeSet<(At, i32)>) -> Resul
         let request = DescribeLogDirsRequest { topics: Some(topics) };
         let response = cluster.request(Target::Broker(id), &request).await?;
         ClientError::check(response.error_code, None, || {
-            format!("cannot look into the log directories of broker {id}")
+            format!("cannot describe the log directories of broker {id}")
         })?;
         for dir in response.results.iter().filter(|dir| dir.error_code == 0) {
             for topic in &dir.topics {
@@ -126,7 +126,7 @@ pub async fn on_disk(cluster: &Cluster, replicas: &BTreeSet<(At, i32)>) -> Resul
     Ok(found)
 }
 
-/// Asks brokers to move replicas between their directories; what each said, success included.
+/// Moves replicas between the log directories of their brokers. Returns an error code for each, including successes.
 pub async fn alter_log_dirs(cluster: &Cluster, wanted: &LogDirs) -> Result<BTreeMap<(At, i32), ErrorCode>> {
     let mut answers = BTreeMap::new();
     let brokers: BTreeSet<i32> = wanted.keys().map(|(_, id)| *id).collect();
@@ -150,7 +150,7 @@ pub async fn alter_log_dirs(cluster: &Cluster, wanted: &LogDirs) -> Result<BTree
     Ok(answers)
 }
 
-/// What [`alter_log_dirs`] would be told, as far as the directories of the brokers say; changes nothing.
+/// Predicts the result of [`alter_log_dirs`] from the brokers' log directories, without changing anything.
 pub async fn try_log_dirs(cluster: &Cluster, wanted: &LogDirs) -> Result<BTreeMap<(At, i32), ErrorCode>> {
     let brokers: BTreeSet<i32> = wanted.keys().map(|(_, id)| *id).collect();
     let mut answers = BTreeMap::new();
@@ -171,7 +171,7 @@ pub async fn try_log_dirs(cluster: &Cluster, wanted: &LogDirs) -> Result<BTreeMa
     Ok(answers)
 }
 
-/// Partitions in order, by topic.
+/// Groups partitions by topic, keeping their order.
 fn by_topic<'a>(partitions: impl Iterator<Item = &'a At>) -> impl Iterator<Item = (String, Vec<i32>)> {
     let mut topics: BTreeMap<String, Vec<i32>> = BTreeMap::new();
     for (topic, partition) in partitions {

@@ -1,5 +1,5 @@
-//! Limits on replication traffic, under the names and in the places where Kafka's tool sets them (KIP-73): rates on
-//! brokers, and on each topic the replicas that the rates hold for.
+//! Replication throttles, using the same configs as Kafka's tool (KIP-73): rates on brokers, and lists of throttled
+//! replicas on topics.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -11,31 +11,31 @@ use logbus_wire::messages::incremental_alter_configs::{
     AlterConfigsResource, AlterableConfig, IncrementalAlterConfigsRequest,
 };
 
-/// Bytes a second that a broker sends from throttled replicas.
+/// Broker config: bytes per second sent by throttled leader replicas.
 pub const LEADER_RATE: &str = "leader.replication.throttled.rate";
-/// Bytes a second that a broker takes for throttled replicas.
+/// Broker config: bytes per second fetched by throttled follower replicas.
 pub const FOLLOWER_RATE: &str = "follower.replication.throttled.rate";
-/// Bytes a second that moves between log directories of a broker take.
+/// Broker config: bytes per second for moves between log directories.
 pub const LOG_DIRS_RATE: &str = "replica.alter.log.dirs.io.max.bytes.per.second";
-/// Replicas of a topic that send under the limit.
+/// Topic config: the replicas that are throttled as leaders.
 pub const LEADER_REPLICAS: &str = "leader.replication.throttled.replicas";
-/// Replicas of a topic that receive under the limit.
+/// Topic config: the replicas that are throttled as followers.
 pub const FOLLOWER_REPLICAS: &str = "follower.replication.throttled.replicas";
 const ALL_RATES: [&str; 3] = [LEADER_RATE, FOLLOWER_RATE, LOG_DIRS_RATE];
 const LISTS: [&str; 2] = [LEADER_REPLICAS, FOLLOWER_REPLICAS];
-/// Every replica of a topic.
+/// The list value that matches every replica of a topic.
 pub const ALL_REPLICAS: &str = "*";
 
-/// Where the bytes of a partition come from and go to.
+/// The source and destination brokers of a partition's reassignment.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Route {
-    /// Brokers that have it.
+    /// The brokers that have the data.
     pub sources: BTreeSet<i32>,
-    /// Brokers that get it.
+    /// The brokers that copy it.
     pub destinations: BTreeSet<i32>,
 }
 
-/// The routes of everything that moves: what is moving already, and what is wanted beside it.
+/// Returns the routes of the reassignments in progress and of the `wanted` ones.
 pub fn routes(
     moving: &BTreeMap<At, Moving>,
     wanted: &BTreeMap<At, Vec<i32>>,
@@ -55,7 +55,7 @@ pub fn routes(
     routes
 }
 
-/// The two lists of each topic, `partition:broker,…`, sorted as text as Kafka's tool sorts them.
+/// Returns the leader and follower lists of each topic as `partition:broker,…`, sorted as text like Kafka's tool does.
 pub fn replica_lists(routes: &BTreeMap<At, Route>) -> BTreeMap<String, (String, String)> {
     let mut sets: BTreeMap<String, (BTreeSet<String>, BTreeSet<String>)> = BTreeMap::new();
     for ((topic, partition), route) in routes {
@@ -68,12 +68,12 @@ pub fn replica_lists(routes: &BTreeMap<At, Route>) -> BTreeMap<String, (String, 
     sets.into_iter().map(|(topic, (leaders, followers))| (topic, (joined(leaders), joined(followers)))).collect()
 }
 
-/// Every broker that sends or receives.
+/// Returns all source and destination brokers.
 pub fn brokers(routes: &BTreeMap<At, Route>) -> BTreeSet<i32> {
     routes.values().flat_map(|route| route.sources.union(&route.destinations)).copied().collect()
 }
 
-/// Names the replicas of each topic that the rates hold for.
+/// Sets the throttled replica lists of topics.
 pub async fn limit_topics(cluster: &Cluster, lists: &BTreeMap<String, (String, String)>) -> Result<()> {
     for (topic, (leaders, followers)) in lists {
         configs::alter(cluster, &Resource::topic(topic), &replicas(leaders, followers), false).await?;
@@ -90,7 +90,7 @@ fn unset<const N: usize>(names: [&str; N]) -> [(String, Change); N] {
     names.map(|name| (name.to_owned(), Change::Unset))
 }
 
-/// Sets the rates of brokers, in bytes a second.
+/// Sets throttle rates on brokers, in bytes per second.
 pub async fn limit_brokers(cluster: &Cluster, brokers: &BTreeSet<i32>, names: &[&str], rate: u64) -> Result<()> {
     for id in brokers {
         let changes: Vec<_> = names.iter().map(|name| ((*name).to_owned(), Change::Set(rate.to_string()))).collect();
@@ -99,7 +99,7 @@ pub async fn limit_brokers(cluster: &Cluster, brokers: &BTreeSet<i32>, names: &[
     Ok(())
 }
 
-/// Takes all rates off brokers.
+/// Removes all throttle rates from brokers.
 pub async fn clear_brokers(cluster: &Cluster, brokers: &BTreeSet<i32>) -> Result<()> {
     for id in brokers {
         configs::alter(cluster, &Resource::broker(Some(*id)), &unset(ALL_RATES), false).await?;
@@ -107,7 +107,7 @@ pub async fn clear_brokers(cluster: &Cluster, brokers: &BTreeSet<i32>) -> Result
     Ok(())
 }
 
-/// Takes the lists of replicas off topics.
+/// Removes the throttled replica lists from topics.
 pub async fn clear_topics(cluster: &Cluster, topics: &BTreeSet<String>) -> Result<()> {
     for topic in topics {
         configs::alter(cluster, &Resource::topic(topic), &unset(LISTS), false).await?;
@@ -115,10 +115,10 @@ pub async fn clear_topics(cluster: &Cluster, topics: &BTreeSet<String>) -> Resul
     Ok(())
 }
 
-/// The same for both, through a controller that was reached on its own listener: it takes the settings of any broker.
+/// Removes broker and topic throttles through a controller listener, which accepts configs for any broker.
 ///
 /// # Errors
-/// [`crate::OpsError`] when it cannot be asked or says no.
+/// [`crate::OpsError`] if the controller is unreachable or rejects the request.
 pub async fn clear_at_controller(cluster: &Cluster, brokers: &BTreeSet<i32>, topics: &BTreeSet<String>) -> Result<()> {
     const DELETE: i8 = 1;
     let none = |names: &[&str]| {
@@ -145,35 +145,35 @@ pub async fn clear_at_controller(cluster: &Cluster, brokers: &BTreeSet<i32>, top
     Ok(())
 }
 
-/// The limits that stand in a cluster.
+/// The throttles that are set in a cluster.
 #[derive(Clone, Debug, Default, PartialEq, Eq, serde::Serialize)]
 pub struct Limits {
-    /// Brokers with a rate of their own, and the lower of their rates.
+    /// Brokers with a throttle, each with the lower of its leader and follower rates.
     pub brokers: BTreeMap<i32, u64>,
-    /// Topics where single replicas are named: left by a move.
+    /// Topics that list individual replicas, as a reassignment does.
     pub moved_topics: BTreeSet<String>,
-    /// Topics of which every replica is limited: somebody wants that.
+    /// Topics whose replicas are all throttled, which an operator set deliberately.
     pub whole_topics: BTreeSet<String>,
-    /// Brokers that were down when the limits of a move were taken off: they keep their rate, which slows nothing as long
-    /// as no topic is limited.
+    /// Brokers that were down when a reassignment's throttles were removed. They keep their rate, which has no effect
+    /// while no topic is throttled.
     #[serde(skip)]
     pub down: BTreeSet<i32>,
 }
 
-/// Brokers that could not be asked or told, and why. Each takes and tells its own settings: one that died a moment ago is
-/// still in the list of those who live.
+/// Brokers whose config could not be read or changed, with the error. Each broker serves its own config, and one that
+/// has just crashed is still listed as live.
 pub type Silent = BTreeMap<i32, OpsError>;
 
-/// Looks up the limits that stand.
+/// Returns the current throttles.
 ///
 /// # Errors
-/// [`crate::OpsError`] when the cluster, or one of its brokers, cannot be asked.
+/// [`crate::OpsError`] if the cluster or one of its brokers is unreachable.
 pub async fn limits(cluster: &Cluster) -> Result<Limits> {
     let (limits, silent) = limits_told(cluster).await?;
     silent.into_values().next().map_or(Ok(limits), Err)
 }
 
-/// Looks up the limits that stand as far as brokers tell.
+/// Returns the throttles that can be read, and the brokers that failed.
 pub async fn limits_told(cluster: &Cluster) -> Result<(Limits, Silent)> {
     let metadata = cluster.metadata(Topics::All).await?;
     let topics: Vec<Resource> = metadata.topics.keys().map(|name| Resource::topic(name)).collect();
@@ -209,8 +209,8 @@ pub async fn limits_told(cluster: &Cluster) -> Result<(Limits, Silent)> {
     Ok((limits, silent))
 }
 
-/// Clears what moves have left, if nothing moves any more; what limits whole topics was set by hand and stays. The
-/// answer is what was cleared.
+/// Removes the throttles that reassignments left behind, and returns them. Call it only when no reassignment is in
+/// progress. Throttles on whole topics were set manually and stay.
 pub async fn clear_leftovers(cluster: &Cluster) -> Result<Limits> {
     let mut left = limits(cluster).await?;
     if left.moved_topics.is_empty() {
@@ -226,11 +226,11 @@ pub async fn clear_leftovers(cluster: &Cluster) -> Result<Limits> {
     Ok(left)
 }
 
-/// Holds all replication of some topics to a rate on some brokers; of all, where none are named. The answer is the scope,
-/// and the brokers that could not be told. A dry run only asks whether all would take it.
+/// Throttles all replication of `topics` to `rate` on `brokers`. An empty list means all. Returns the throttles that
+/// were set and the brokers that failed. A dry run only validates the changes.
 ///
 /// # Errors
-/// [`crate::OpsError`] when the cluster cannot be asked or says no, or no broker could be told.
+/// [`crate::OpsError`] if the cluster is unreachable or rejects a request, or if no broker could be configured.
 pub async fn hold(
     cluster: &Cluster,
     brokers: &[i32],
@@ -262,18 +262,18 @@ pub async fn hold(
     Ok((Limits { brokers: held, whole_topics: topics, ..Limits::default() }, silent))
 }
 
-/// Takes every rate off some brokers and topics; off all that have one, where none are named. The answer is what had one,
-/// and the brokers that could not be asked or told. A dry run only asks whether all would take it.
+/// Removes the throttles of `brokers` and `topics`, or all throttles if both are empty. Returns the removed throttles
+/// and the brokers that failed. A dry run only validates the changes.
 ///
 /// # Errors
-/// [`crate::OpsError`] when the cluster cannot be asked or says no, or nothing could be done.
+/// [`crate::OpsError`] if the cluster is unreachable or rejects a request, or if nothing could be removed.
 pub async fn release(cluster: &Cluster, brokers: &[i32], topics: &[String], dry_run: bool) -> Result<(Limits, Silent)> {
     let (mut found, mut silent) = limits_told(cluster).await?;
-    // Naming brokers alone leaves topics as they are, and the other way round.
+    // Naming only brokers leaves topics unchanged, and vice versa.
     let everything = brokers.is_empty() && topics.is_empty();
     found.brokers.retain(|id, _| everything || brokers.contains(id));
     silent.retain(|id, _| everything || brokers.contains(id));
-    // The metadata leaves out a broker that is down, but its rate stands when it comes back.
+    // Metadata omits a broker that is down, but its throttle still applies when it returns.
     for id in brokers.iter().copied().filter(|id| !found.brokers.contains_key(id)) {
         if let Err(error) = configs::describe(cluster, &[Resource::broker(Some(id))], false).await {
             silent.insert(id, error);
@@ -298,11 +298,11 @@ pub async fn release(cluster: &Cluster, brokers: &[i32], topics: &[String], dry_
     Ok((found, silent))
 }
 
-/// The slowest that a throttle is made, in bytes a second; a partition that takes writes faster would never arrive.
+/// Lowest adapted rate in bytes per second. A partition that is written faster than the throttle never catches up.
 const SLOWEST: u64 = 1_000_000;
 
-/// The rate for the next while: halved while partitions that do not move fall out of sync, since they share the disks
-/// and the network with those that do, and back towards the ceiling when all is well.
+/// Returns the next throttle rate. It is halved while other partitions fall out of sync, because they share disks and
+/// network with the reassignment. Otherwise it rises towards the ceiling.
 pub fn adapted(rate: u64, ceiling: u64, in_trouble: bool) -> u64 {
     if in_trouble { (rate / 2).max(SLOWEST.min(ceiling)) } else { rate.saturating_add(rate / 4 + 1).min(ceiling) }
 }
@@ -331,7 +331,7 @@ mod tests {
     }
 
     #[test]
-    fn a_move_under_way_keeps_its_own_sources() {
+    fn a_reassignment_in_progress_keeps_its_sources() {
         let moving = Moving { replicas: vec![3, 1], adding: vec![3], removing: vec![1] };
         let moving = BTreeMap::from([(at(0), moving)]);
         let current = BTreeMap::from([(at(0), vec![3, 1])]);
@@ -340,7 +340,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_named_broker_that_is_down_is_told_as_one_that_keeps_its_rate() {
+    async fn reports_a_named_broker_that_is_down() {
         let cluster = scripted::cluster(|asked| match asked.key {
             ApiKey::DescribeConfigs => {
                 let rate = DescribeConfigsResourceResult {
@@ -364,11 +364,11 @@ mod tests {
         let (released, silent) = release(&cluster, &[scripted::NODE, 9], &[], false).await.unwrap();
         assert_eq!(released.brokers, [(scripted::NODE, 5_000)].into());
         assert_eq!(silent.into_keys().collect::<Vec<_>>(), [9]);
-        assert!(release(&cluster, &[9], &[], false).await.is_err(), "nothing was done");
+        assert!(release(&cluster, &[9], &[], false).await.is_err(), "nothing was removed");
     }
 
     #[test]
-    fn the_rate_falls_fast_in_trouble_and_comes_back() {
+    fn the_rate_halves_when_replicas_lag_and_recovers() {
         assert_eq!(adapted(50_000_000, 50_000_000, true), 25_000_000);
         assert_eq!(adapted(1_500_000, 50_000_000, true), 1_000_000);
         assert_eq!(adapted(500_000, 500_000, true), 500_000);

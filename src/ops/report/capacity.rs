@@ -1,5 +1,5 @@
-//! What topics need: rate × size × retention × replication factor, of disks; and of the network, what is produced,
-//! replicated and read. From rates as the logs tell them, or from given ones.
+//! Estimates the capacity that topics need, from measured or given rates. Disk is rate × record size × retention ×
+//! replication factor. Network is the sum of produce, replication and consume traffic.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -11,57 +11,56 @@ use crate::{Result, groups, topics};
 use logbus_client::{At, Cluster, FoundOffset, Isolation, OffsetAt, Topics};
 use logbus_model::{ErrorCode, TimestampMs};
 
-/// Partitions asked for at once.
+/// Maximum number of partitions per request.
 const PAGE: i32 = 2_000;
 
-/// What a topic takes in, keeps and gives out.
+/// The traffic and retention of a topic.
 #[derive(Clone, Debug, PartialEq, Serialize)]
 pub struct Load {
     /// The topic.
     pub topic: String,
-    /// Records that come a second.
+    /// Records produced per second.
     pub records_per_second: f64,
-    /// Over how many seconds that was measured: the window, or as long as the topic's records go back; `None` where the
-    /// rate was given.
+    /// Seconds over which the rate was measured: the window, or the age of the topic's records if that is less. `None`
+    /// if the rate was given.
     pub measured_s: Option<f64>,
-    /// Bytes of a record on disk, as compressed as it is.
+    /// Average record size on disk in bytes, after compression.
     pub record_bytes: f64,
-    /// `retention.ms`; `None` without limit.
+    /// `retention.ms`, or `None` if unlimited.
     pub retention_ms: Option<i64>,
-    /// `retention.bytes` of all partitions together; `None` without limit.
+    /// `retention.bytes` summed over all partitions, or `None` if unlimited.
     pub retention_bytes: Option<i64>,
-    /// Whether it is compacted: then it keeps a record a key, and not a time's worth.
+    /// Whether the topic is only compacted, so that its size depends on its keys and not on time.
     pub compacted: bool,
-    /// Replicas of each partition.
+    /// The replication factor.
     pub replication_factor: usize,
-    /// Groups that read all of it.
+    /// Number of groups that consume the topic.
     pub readers: usize,
-    /// Bytes on all disks now; `None` when a broker with replicas does not tell.
+    /// Current size of all replicas in bytes. `None` if a broker does not report it.
     pub disk_now: Option<i64>,
 }
 
-/// What came in less time says nothing of weeks.
+/// Minimum measurement time in seconds for a projection.
 const SHORTEST_S: f64 = 60.0;
 
-/// What it needs.
+/// The capacity that a topic needs.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize)]
 pub struct Needs {
-    /// Bytes on all disks when it is full; `None` when it grows without end, or keeps a record a key, or is too young to
-    /// say.
+    /// Size of all replicas in bytes at full retention. `None` if the topic is unbounded, compacted or too new.
     pub disk: Option<f64>,
-    /// Bytes a second that brokers take in, from producers and from each other.
+    /// Inbound bytes per second, from producers and replication.
     pub network_in: f64,
-    /// Bytes a second that brokers give out, to each other and to readers.
+    /// Outbound bytes per second, to followers and consumers.
     pub network_out: f64,
 }
 
 impl Load {
-    /// Whether records came for so short a time that the rate foretells nothing.
+    /// Returns whether the rate was measured over too short a time for a projection.
     pub fn is_too_young(&self) -> bool {
         self.records_per_second > 0.0 && self.measured_s.is_some_and(|seconds| seconds < SHORTEST_S)
     }
 
-    /// What it needs.
+    /// Returns the capacity that this load needs.
     pub fn needs(&self) -> Needs {
         let rate = self.records_per_second * self.record_bytes;
         let replicas = self.replication_factor.max(1) as f64;
@@ -80,20 +79,20 @@ impl Load {
     }
 }
 
-/// Loads of topics and the disks there are for them.
+/// The loads of topics, and the available disk space.
 #[derive(Clone, Debug, Serialize)]
 pub struct Measured {
-    /// By topic.
+    /// The load of each topic.
     pub loads: Vec<Load>,
-    /// Bytes of all disks of all brokers; `None` when a broker does not tell.
+    /// Total size of all brokers' disks in bytes. `None` if a broker does not report it.
     pub disk_total: Option<i64>,
-    /// Bytes of them that are free.
+    /// Free space on these disks in bytes.
     pub disk_free: Option<i64>,
-    /// What is not in the figures, and why.
+    /// Messages about what the figures omit, and why.
     pub untold: Vec<String>,
 }
 
-/// Measures the topics of a cluster, over the last `window`.
+/// Measures the load of topics over the last `window`.
 pub async fn measure(cluster: &Cluster, names: Option<&[String]>, window: Duration) -> Result<Measured> {
     let (mut described, mut untold) = (Vec::new(), Vec::new());
     for (name, topic) in topics::describe(cluster, names, PAGE).await? {
@@ -123,9 +122,9 @@ pub async fn measure(cluster: &Cluster, names: Option<&[String]>, window: Durati
     let sizes = Sizes::of(&disks);
     let mut loads = Vec::new();
     for topic in &described {
-        // Without them it would look as if it kept everything for ever.
+        // Without its config, the topic would appear to have unlimited retention.
         if topic.configs.is_empty() {
-            untold.push(format!("{}: its settings are not told, so that its needs are not known", topic.name));
+            untold.push(format!("{}: its config cannot be read, so its requirements are unknown", topic.name));
             continue;
         }
         let (mut kept, mut bytes, mut logs) = (0, 0, Vec::new());
@@ -136,7 +135,10 @@ pub async fn measure(cluster: &Cluster, names: Option<&[String]>, window: Durati
                 _ => None,
             };
             let (Some(start), Some(end), Some(first)) = (told(&starts), told(&ends), told(&firsts)) else {
-                untold.push(format!("{}-{}: its leader does not tell what comes", topic.name, p.partition));
+                untold.push(format!(
+                    "{}-{}: its offsets are unavailable, so its rate is unknown",
+                    topic.name, p.partition
+                ));
                 continue;
             };
             logs.push(topics::Written { start: start.offset, end: end.offset, first });
@@ -166,7 +168,7 @@ pub async fn measure(cluster: &Cluster, names: Option<&[String]>, window: Durati
     Ok(Measured { loads, disk_total, disk_free, untold })
 }
 
-/// Bytes of replicas, as the brokers that answered told them.
+/// Replica sizes from the brokers that responded.
 struct Sizes {
     brokers: BTreeSet<i32>,
     replicas: BTreeMap<(At, i32), i64>,
@@ -182,15 +184,15 @@ impl Sizes {
         Sizes { brokers: told().map(|(id, _)| id).collect(), replicas: replicas.collect() }
     }
 
-    /// `None` when the broker does not tell. Who tells and leaves a replica out has nothing of it yet.
+    /// Returns `None` if the broker did not respond. A replica that it omits is still empty.
     fn of_replica(&self, at: &At, broker: i32) -> Option<i64> {
         self.brokers.contains(&broker).then(|| self.replicas.get(&(at.clone(), broker)).copied().unwrap_or(0))
     }
 }
 
-/// Bytes of all disks, and how many of them are free; `None` when one broker does not tell.
+/// Returns the total and the free disk space, or `None` if a broker does not report them.
 fn room(disks: &BTreeMap<i32, Directories>) -> (Option<i64>, Option<i64>) {
-    // Directories of one broker may share a disk; those with the same size and room are taken for one.
+    // A broker's directories may share a disk, so those with the same size and free space count once.
     let mut seen = BTreeSet::new();
     let mut told = (Some(0), Some(0));
     for (id, dirs) in disks {
@@ -205,7 +207,7 @@ fn room(disks: &BTreeMap<i32, Directories>) -> (Option<i64>, Option<i64>) {
     told
 }
 
-/// How many groups read each topic; into `untold` goes who does not tell.
+/// Counts the groups that consume each topic. Adds a message to `omitted` for each failure.
 async fn readers(cluster: &Cluster, untold: &mut Vec<String>) -> Result<BTreeMap<String, usize>> {
     let (listed, silent) = groups::list(cluster, &[], &[]).await?;
     untold.extend(silent.iter().map(|(id, why)| format!("groups of broker {id}: {}", why.text())));
@@ -253,7 +255,7 @@ mod tests {
     }
 
     #[test]
-    fn the_nearer_limit_counts_and_without_one_there_is_no_end() {
+    fn the_lower_retention_limit_applies_and_no_limit_is_unbounded() {
         let small = Load { retention_bytes: Some(1_000), ..load() };
         assert_eq!(small.needs().disk, Some(3_000.0));
         assert_eq!(Load { retention_ms: None, ..load() }.needs().disk, None);
@@ -261,19 +263,19 @@ mod tests {
     }
 
     #[test]
-    fn seconds_of_records_foretell_no_weeks() {
+    fn a_short_measurement_gives_no_projection() {
         let young = Load { measured_s: Some(12.0), ..load() };
         assert_eq!((young.needs().disk, young.is_too_young()), (None, true));
         assert!(!Load { records_per_second: 0.0, ..young }.is_too_young());
         assert_eq!(
             Load { measured_s: None, ..load() }.needs().disk,
             load().needs().disk,
-            "a given rate is no measurement"
+            "a given rate has no minimum duration"
         );
     }
 
     #[test]
-    fn a_broker_that_does_not_tell_has_no_empty_disk() {
+    fn an_unreachable_broker_has_unknown_disk_usage() {
         let silent = || Err(logbus_client::ClientError::refused("broker 2", ErrorCode::BrokerNotAvailable, None));
         let dir = log_dirs::LogDirDescription {
             path: "/a".into(),

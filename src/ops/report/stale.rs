@@ -1,5 +1,5 @@
-//! Topics and groups that nobody uses any more, as far as the protocol tells: the time of the last record, who is a member
-//! and of what, and who has committed offsets. When a group committed last no broker says.
+//! Finds topics and groups that appear unused, from what the protocol reports: the last record's timestamp, group
+//! members and their subscriptions, and committed offsets. Brokers do not report the time of a group's last commit.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -13,7 +13,7 @@ use crate::{OpsError, Result};
 use logbus_client::{At, ClientError, Cluster, Isolation, OffsetAt, Topics};
 use logbus_model::{ErrorCode, TimestampMs};
 
-/// What kind of thing.
+/// The kind of resource.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(rename_all = "lowercase")]
 #[allow(missing_docs)]
@@ -22,70 +22,71 @@ pub enum Kind {
     Group,
 }
 
-/// Why it is taken for unused.
+/// The reason why a resource appears unused.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "kebab-case", tag = "is")]
 pub enum Why {
-    /// No record came for longer than asked, and no group reads it.
+    /// The topic's last record is older than the threshold, and no group reads it.
     Idle,
-    /// It holds no record, and no group reads it.
+    /// The topic is empty, and no group reads it.
     NoRecords,
-    /// The group has no members and its topics are gone.
+    /// The group has no members, and its topics were deleted.
     TopicsGone,
-    /// The group has no members, and is behind.
+    /// The group has no members, and has a lag.
     LeftBehind {
-        /// Records that it has not read.
+        /// The lag in records.
         lag: i64,
     },
-    /// The group has no members, and nothing comes to its topics.
+    /// The group has no members, and its topics receive no records.
     NothingToRead,
     /// The group has neither members nor offsets.
     Nothing,
 }
 
-/// Something that nobody seems to use.
+/// A resource that appears unused.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct Stale {
-    /// Its kind.
+    /// The kind of resource.
     pub kind: Kind,
-    /// Its name.
+    /// The resource name.
     pub name: String,
-    /// Why.
+    /// The reason.
     #[serde(flatten)]
     pub why: Why,
-    /// When the last record came that it has to do with, in milliseconds since 1970.
+    /// Timestamp of the last record in the topic or the group's topics, in milliseconds since the Unix epoch.
     pub last_record_ms: Option<i64>,
-    /// Bytes on the leaders' disks, of a topic.
+    /// Size of a topic's leader replicas in bytes.
     pub bytes: Option<i64>,
-    /// Whether the topic keeps the last record of each key. Those who keep state there, as schema registries and
-    /// connectors do, read it without a group, and write seldom.
+    /// Whether the topic is compacted. Schema registries and connectors keep state in such topics: they read without a
+    /// group and write rarely.
     pub compacted: bool,
 }
 
-/// Time between two looks at the ends of topics.
+/// Time between two polls of the log end offsets.
 const BETWEEN_LOOKS: Duration = Duration::from_secs(1);
 
-/// What was found.
+/// The result of the search.
 #[derive(Clone, Debug, Default)]
 pub struct Report {
-    /// What nobody seems to use.
+    /// The resources that appear unused.
     pub stale: Vec<Stale>,
-    /// Who does not tell what it reads, and why. Of topics nothing is said then: any of them may be read.
+    /// The groups that could not be described, with the error. If there are any, no topics are reported, because these
+    /// groups may read any topic.
     pub untold: Vec<(String, OpsError)>,
 }
 
-/// A group as far as this matters.
+/// The state of a group that this report needs.
 #[derive(Clone, Debug, Default)]
 struct Reader {
     name: String,
     is_active: bool,
-    /// Topics that its members ask for, or have partitions of.
+    /// Topics that its members subscribe to or are assigned.
     of_members: BTreeSet<String>,
-    /// Where it has committed, or begun to share.
+    /// Its committed offsets, or a share group's start offsets.
     committed: Vec<PartitionLag>,
-    /// Whether it has read something that came within the time asked for.
+    /// Whether it has consumed a record that is newer than the threshold.
     has_read_lately: bool,
-    /// Whether something that it has not read is older than that.
+    /// Whether it has unread records that are older than the threshold.
     was_left: bool,
 }
 
@@ -112,7 +113,7 @@ impl Reader {
     }
 }
 
-/// Finds what nobody uses.
+/// Finds the topics and groups that appear unused.
 pub async fn stale(cluster: &Cluster, older_than_ms: i64, now_ms: i64) -> Result<Report> {
     let topics = topics::list(cluster, false, true).await?;
     let (mut readers, untold) = readers(cluster).await?;
@@ -124,8 +125,8 @@ pub async fn stale(cluster: &Cluster, older_than_ms: i64, now_ms: i64) -> Result
     Ok(Report { stale, untold })
 }
 
-/// Records may be copied in with times of long ago: what grows while it is looked at is in use, whatever they say. Notes
-/// which topics are compacted, too.
+/// Drops topics that grow between two polls, because copied records may have old timestamps. Also marks compacted
+/// topics.
 async fn look_again(cluster: &Cluster, stale: &mut Vec<Stale>) -> Result<()> {
     let names: Vec<String> = stale.iter().filter(|one| one.kind == Kind::Topic).map(|one| one.name.clone()).collect();
     if names.is_empty() {
@@ -152,14 +153,14 @@ async fn look_again(cluster: &Cluster, stale: &mut Vec<Stale>) -> Result<()> {
             entries.iter().find(|entry| entry.name == "cleanup.policy").and_then(|entry| entry.value.as_deref());
         let topic = stale.iter_mut().find(|one| one.kind == Kind::Topic && one.name == described.resource.name);
         if let Some(topic) = topic {
-            // What may not be known may be so.
+            // If the policy is unknown, assume that the topic may be compacted.
             topic.compacted = policy.is_none_or(|policy| policy.contains("compact"));
         }
     }
     Ok(())
 }
 
-/// Every group that tells, and who does not.
+/// Returns the groups that could be described, and the errors for the others.
 async fn readers(cluster: &Cluster) -> Result<(Vec<Reader>, Vec<(String, OpsError)>)> {
     let (listed, silent) = groups::list(cluster, &[], &[]).await?;
     let mut untold: Vec<(String, OpsError)> = Vec::new();
@@ -173,7 +174,7 @@ async fn readers(cluster: &Cluster) -> Result<(Vec<Reader>, Vec<(String, OpsErro
             Ok(group) if is_shared_out(&group) => described.push(group),
             Ok(_) => {
                 let subject = format!("group {name}");
-                let why = Some("its members are about to share out partitions: ask again".to_owned());
+                let why = Some("the group is rebalancing: try again".to_owned());
                 untold
                     .push((subject.clone(), ClientError::refused(subject, ErrorCode::RebalanceInProgress, why).into()));
             }
@@ -191,11 +192,11 @@ async fn readers(cluster: &Cluster) -> Result<(Vec<Reader>, Vec<(String, OpsErro
     Ok((readers, untold))
 }
 
-/// Finds out who was at work since a time: a group that comes once a night has neither members nor read everything by
-/// day, but has committed past the first record of that time.
+/// Determines which groups were active since `since_ms`. A nightly job has no members and a lag during the day, but has
+/// committed past the first record of that period.
 async fn look_back(cluster: &Cluster, readers: &mut [Reader], since_ms: i64) -> Result<()> {
     let at = |row: &PartitionLag| (row.topic.clone(), row.partition);
-    // What it has read to the end tells as much as where it is behind.
+    // Check all partitions of such a group, including those without lag.
     let is_behind = |reader: &&Reader| reader.committed.iter().any(|row| row.lag.is_some_and(|lag| lag > 0));
     let behind = readers.iter().filter(|reader| !reader.is_active).filter(is_behind);
     let wanted: BTreeSet<At> = behind.flat_map(|reader| &reader.committed).map(at).collect();
@@ -206,13 +207,14 @@ async fn look_back(cluster: &Cluster, readers: &mut [Reader], since_ms: i64) -> 
     let wanted = wanted.into_iter().map(|at| (at, since)).collect::<Vec<_>>();
     let found = cluster.list_offsets(wanted, Isolation::ReadUncommitted).await?;
     for reader in readers.iter_mut() {
-        // Who does not tell may have what was read.
+        // If the lookup failed, assume that the group may have read recent records.
         let is_past = |row: &PartitionLag| match found.get(&at(row)) {
             Some(Ok(first)) => first.offset >= 0 && row.committed > Some(first.offset),
             Some(Err(code)) => *code != ErrorCode::UnknownTopicOrPartition,
             None => false,
         };
-        // What has come since then may have found it at work, or just made. What was deleted unread is old in any case.
+        // Newer unread records may have arrived while the group was active or just created. Records that were deleted
+        // unread are always old.
         let is_left = |row: &PartitionLag| match found.get(&at(row)) {
             Some(Ok(first)) if first.offset >= 0 => row.committed < Some(first.offset),
             Some(Ok(_)) => row.lag.is_some_and(|lag| lag > 0),
@@ -224,7 +226,7 @@ async fn look_back(cluster: &Cluster, readers: &mut [Reader], since_ms: i64) -> 
     Ok(())
 }
 
-/// While a classic group rebalances, its coordinator does not say what its members ask for.
+/// Returns whether the subscriptions are known. The coordinator does not report them while a classic group rebalances.
 fn is_shared_out(group: &DescribedGroup) -> bool {
     let is_told = group.members.iter().any(|member| !member.subscribed.is_empty() || !member.assignment.is_empty());
     is_told || group.members.is_empty() || group.state == "Stable" || group.protocol_type != "consumer"
@@ -232,7 +234,7 @@ fn is_shared_out(group: &DescribedGroup) -> bool {
 
 fn judge(topics: &[ListedTopic], readers: &[Reader], before_ms: i64) -> Vec<Stale> {
     let known: BTreeMap<&str, &ListedTopic> = topics.iter().map(|t| (t.name.as_str(), t)).collect();
-    // A topic that holds records and does not tell the time of the last may be written to.
+    // A non-empty topic whose last timestamp is unknown may be in use.
     let is_quiet = |topic: &&str| match known.get(topic).map(|topic| &topic.detail) {
         Some(detail) => detail.last_record_ms.map_or(detail.records == Some(0), |ms| ms < before_ms),
         None => true,
@@ -302,7 +304,7 @@ mod tests {
         }
     }
 
-    /// A group that has committed in topics, with what is left there; `None` where the topic is gone.
+    /// Returns a group with the given lag in each topic. `None` means that the topic was deleted.
     fn reader(name: &str, is_active: bool, committed: &[(&str, Option<i64>)]) -> Reader {
         let row = |(topic, lag): &(&str, Option<i64>)| PartitionLag {
             topic: (*topic).into(),
@@ -320,7 +322,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_written_or_read_is_not_stale() {
+    fn active_topics_and_groups_are_not_stale() {
         let topics = [topic("old", Some(10)), topic("fresh", Some(90)), topic("empty", None), topic("read", Some(10))];
         let readers = [
             reader("works", true, &[("read", Some(0))]),
@@ -348,7 +350,7 @@ mod tests {
     }
 
     #[test]
-    fn what_members_ask_for_is_in_use_though_they_commit_nothing() {
+    fn subscribed_topics_are_in_use_without_commits() {
         let topics = ["assigned", "subscribed", "coming", "idle"].map(|name| topic(name, Some(10)));
         let member = Member {
             id: "m".into(),

@@ -1,4 +1,4 @@
-//! Whether clients still write to a topic that is to be deleted, and whether they had it made anew afterwards.
+//! Detects producers on a topic before it is deleted, and whether they caused it to be auto-created again.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
@@ -9,11 +9,12 @@ use crate::transactions::describe_producers;
 use logbus_client::{At, Cluster, FoundOffset, Isolation, Metadata, OffsetAt, Topics};
 use logbus_model::{ErrorCode, TimestampMs, Uuid};
 
-/// Who wrote within this time is taken for at work.
+/// A producer that wrote within this time counts as active.
 const LATELY_MS: i64 = 10_000;
-/// A producer asks for its topic again a tenth of a second after it heard that it is gone; some take longer.
+/// Time to wait for auto-creation. A producer usually refreshes its metadata 100 ms after it learns of the deletion,
+/// but some take longer.
 const COMES_BACK_WITHIN: Duration = Duration::from_millis(1_500);
-/// Time between two looks.
+/// Interval between metadata polls.
 const BETWEEN_LOOKS: Duration = Duration::from_millis(100);
 
 /// A topic that clients write to.
@@ -21,30 +22,31 @@ const BETWEEN_LOOKS: Duration = Duration::from_millis(100);
 pub struct BusyTopic {
     /// The topic.
     pub topic: String,
-    /// Its id.
+    /// The topic ID.
     pub id: Uuid,
     /// Number of partitions.
     pub partitions: usize,
-    /// Replicas of the first partition.
+    /// The replication factor of the first partition.
     pub replication_factor: usize,
-    /// Producers that its partitions remember and that wrote lately; those without idempotence leave no trace.
+    /// Number of recently active producers in the partitions' producer state. Only idempotent producers appear there.
     pub producers: usize,
-    /// Whether brokers make a topic that a client asks for; `None` when they do not say.
+    /// Whether brokers auto-create topics, or `None` if unknown.
     pub is_made_anew: Option<bool>,
 }
 
-/// A topic that is there again.
+/// A topic that was recreated after its deletion.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Back {
-    /// As it was.
+    /// The deleted topic.
     pub before: BusyTopic,
-    /// Number of partitions now.
+    /// Number of partitions of the new topic.
     pub partitions: usize,
-    /// Replicas of the first partition now.
+    /// The replication factor of its first partition.
     pub replication_factor: usize,
 }
 
-/// Those of some topics to which records come. What single partitions do not tell is no reason not to delete.
+/// Returns the named topics that are receiving records. Failures of single partitions are ignored, so that they do not
+/// block a deletion.
 pub async fn busy(cluster: &Cluster, names: &[String]) -> Result<Vec<BusyTopic>> {
     let metadata = cluster.metadata(Topics::Named(names)).await?;
     let led =
@@ -63,7 +65,7 @@ pub async fn busy(cluster: &Cluster, names: &[String]) -> Result<Vec<BusyTopic>>
         describe_producers(cluster, &all, None),
         makes_topics(cluster, &metadata)
     );
-    // The times of records are the producers' own: an end that moves is a record that came, whatever its time.
+    // Producers set record timestamps, so also check whether the log end offset advances.
     let after = ask(OffsetAt::Latest).await.unwrap_or_default();
     let topics = arrivals(&before.unwrap_or_default(), &after, &lately.unwrap_or_default());
     let at_work = |topic: &str| {
@@ -88,7 +90,7 @@ pub async fn busy(cluster: &Cluster, names: &[String]) -> Result<Vec<BusyTopic>>
 
 type Offsets = BTreeMap<At, Result<FoundOffset, ErrorCode>>;
 
-/// Topics whose ends moved between two looks, or that have a record of late.
+/// Returns the topics whose log end offsets advanced between two polls, or that have a recent record.
 fn arrivals(before: &Offsets, after: &Offsets, lately: &Offsets) -> BTreeSet<String> {
     let offset = |told: &Offsets, at: &At| told.get(at).and_then(|found| found.as_ref().ok()).map(|found| found.offset);
     let has_moved = |at: &&At| offset(before, at).zip(offset(after, at)).is_some_and(|(before, after)| after > before);
@@ -96,7 +98,7 @@ fn arrivals(before: &Offsets, after: &Offsets, lately: &Offsets) -> BTreeSet<Str
     after.keys().filter(|at| has_moved(at) || has_fresh(at)).map(|(topic, _)| topic.clone()).collect()
 }
 
-/// `auto.create.topics.enable`.
+/// Returns `auto.create.topics.enable`.
 async fn makes_topics(cluster: &Cluster, metadata: &Metadata) -> Option<bool> {
     let broker = Resource::broker(metadata.brokers.keys().next().copied());
     let described = configs::describe(cluster, &[broker], false).await.ok()?;
@@ -104,7 +106,7 @@ async fn makes_topics(cluster: &Cluster, metadata: &Metadata) -> Option<bool> {
     entries.iter().find(|entry| entry.name == "auto.create.topics.enable")?.value.as_deref()?.parse().ok()
 }
 
-/// Which of some deleted topics are there again; waits a moment for those who write to them.
+/// Waits briefly, and returns the deleted topics that were recreated.
 pub async fn come_back(cluster: &Cluster, deleted: &[BusyTopic]) -> Vec<Back> {
     let begun = Instant::now();
     let may_come: Vec<&BusyTopic> = deleted.iter().filter(|topic| topic.is_made_anew != Some(false)).collect();
@@ -118,7 +120,7 @@ pub async fn come_back(cluster: &Cluster, deleted: &[BusyTopic]) -> Vec<Back> {
     found
 }
 
-/// Another topic of the same name, as opposed to the old one on its way out.
+/// Returns the topic if it is a new one with the same name, and not the old one that is still being deleted.
 fn again(before: &BusyTopic, metadata: &Metadata) -> Option<Back> {
     let now = metadata.topics.get(&before.topic)?;
     let is_another = now.error.is_ok() && now.id != before.id && !now.partitions.is_empty();
@@ -134,7 +136,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn records_that_come_are_seen_whatever_their_times() {
+    fn detects_new_records_regardless_of_their_timestamps() {
         let told = |rows: &[(&str, i64)]| -> Offsets {
             let found = |offset| Ok(FoundOffset { offset, timestamp: -1, leader_epoch: -1 });
             rows.iter().map(|(topic, offset)| (((*topic).to_owned(), 0), found(*offset))).collect()

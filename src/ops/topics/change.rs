@@ -1,4 +1,4 @@
-//! Creating topics, adding partitions, deleting.
+//! Creates topics, adds partitions and deletes topics.
 
 use serde::Serialize;
 
@@ -21,29 +21,29 @@ pub struct NewTopic {
     pub name: String,
     /// Number of partitions; `None` for the cluster's default.
     pub partitions: Option<i32>,
-    /// Replicas of each; `None` for the cluster's default.
+    /// The replication factor; `None` for the cluster's default.
     pub replication_factor: Option<i16>,
-    /// Brokers of each partition, instead of the two above.
+    /// The replicas of each partition. If set, it replaces the two fields above.
     pub assignment: Vec<Vec<i32>>,
-    /// Settings.
+    /// Config overrides.
     pub configs: Vec<(String, String)>,
 }
 
-/// A topic as it was created.
+/// A created topic.
 #[derive(Clone, Debug, Serialize)]
 pub struct CreatedTopic {
-    /// Its id, in Kafka's base64.
+    /// The topic ID, in Kafka's base64.
     pub id: String,
-    /// Number of partitions; -1 from brokers that do not say.
+    /// Number of partitions, or -1 if the broker does not report it.
     pub partitions: i32,
-    /// Replicas of each; -1 from brokers that do not say.
+    /// The replication factor, or -1 if the broker does not report it.
     pub replication_factor: i16,
 }
 
-/// Creates topics, or with `validate_only` asks whether they could be.
+/// Creates topics. With `validate_only`, only validates the request.
 ///
 /// # Errors
-/// [`crate::OpsError`] when the cluster cannot be asked; refusals stand with each topic.
+/// [`crate::OpsError`] if the cluster is unreachable. Rejections are returned per topic.
 pub async fn create(cluster: &Cluster, topics: &[NewTopic], validate_only: bool) -> Result<Vec<Outcome<CreatedTopic>>> {
     Ok(create_checking_min_isr(cluster, topics, validate_only).await?.0)
 }
@@ -112,7 +112,8 @@ async fn create_batch(
     Ok(response.topics.into_iter().map(outcome).collect())
 }
 
-/// Old brokers, and callers without DescribeConfigs, get no values in the response; the request's then count.
+/// Old brokers, and callers without DescribeConfigs, get no values in the response, so fall back to those in the
+/// request.
 fn min_isr_excess(wanted: &NewTopic, created: &CreatableTopicResult) -> Option<MinIsrExcess> {
     const KEY: &str = "min.insync.replicas";
     let reported = created.configs.iter().flatten().find(|config| config.name == KEY).and_then(|c| c.value.as_ref());
@@ -123,21 +124,21 @@ fn min_isr_excess(wanted: &NewTopic, created: &CreatableTopicResult) -> Option<M
     MinIsrExcess::check(&wanted.name, reported.or(requested)?.trim().parse().ok()?, factor?)
 }
 
-/// A topic that shall have more partitions.
+/// A request to add partitions to a topic.
 #[derive(Clone, Debug, Default)]
 pub struct NewPartitions {
     /// The topic.
     pub topic: String,
-    /// How many it shall have in all.
+    /// The new total number of partitions.
     pub count: i32,
-    /// Brokers of each new partition; empty to leave it to the controller.
+    /// The replicas of each new partition. If empty, the controller assigns them.
     pub assignment: Vec<Vec<i32>>,
 }
 
-/// Adds partitions to topics, or with `validate_only` asks whether they could be added.
+/// Adds partitions to topics. With `validate_only`, only validates the request.
 ///
 /// # Errors
-/// [`crate::OpsError`] when the cluster cannot be asked; refusals stand with each topic.
+/// [`crate::OpsError`] if the cluster is unreachable. Rejections are returned per topic.
 pub async fn create_partitions(
     cluster: &Cluster,
     topics: &[NewPartitions],
@@ -170,10 +171,10 @@ async fn create_partitions_batch(
 /// Deletes topics and their records.
 ///
 /// # Errors
-/// [`crate::OpsError`] when the cluster cannot be asked; refusals stand with each topic.
+/// [`crate::OpsError`] if the cluster is unreachable. Rejections are returned per topic.
 pub async fn delete(cluster: &Cluster, names: &[String]) -> Result<Vec<Outcome>> {
     if !names.is_empty() {
-        // One protected topic stops the whole deletion, also if it is in a later batch.
+        // One protected topic stops the whole deletion, even if it is in a later batch.
         cluster.config().guard.check(&DeleteTopicsRequest { topic_names: names.to_vec(), ..Default::default() })?;
     }
     in_batches(names, |_| 1, |batch| delete_batch(cluster, batch)).await

@@ -1,4 +1,4 @@
-//! One topic, or some, with every partition and what is wrong with it.
+//! Describes topics and their partitions, and finds partitions with problems.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -17,14 +17,14 @@ use logbus_wire::messages::describe_topic_partitions::{
 pub struct DescribedTopic {
     /// The name.
     pub name: String,
-    /// The id; zero from brokers older than 2.8.
+    /// The topic ID, or zero from brokers older than 2.8.
     #[serde(serialize_with = "as_text")]
     pub id: Uuid,
-    /// Whether it is one of the cluster's own.
+    /// Whether it is an internal topic.
     pub internal: bool,
-    /// By index.
+    /// The partitions, sorted by index.
     pub partitions: Vec<DescribedPartition>,
-    /// Every setting, in the broker's order; empty when they may not be read.
+    /// All configs, in response order. Empty if the caller may not read them.
     pub configs: Vec<ConfigEntry>,
 }
 
@@ -39,21 +39,21 @@ pub struct DescribedPartition {
     pub partition: i32,
     /// The leader's id, if there is a leader.
     pub leader: Option<i32>,
-    /// The leader's term.
+    /// The leader epoch.
     pub leader_epoch: i32,
     /// Replicas, the preferred leader first.
     pub replicas: Vec<i32>,
-    /// Replicas in sync.
+    /// The in-sync replicas.
     pub isr: Vec<i32>,
-    /// Replicas that may become leader although not in sync (KIP-966); `None` when the broker does not say.
+    /// The eligible leader replicas (KIP-966), or `None` if the broker does not report them.
     pub elr: Option<Vec<i32>>,
-    /// The last known eligible leader, when all others are gone (KIP-966).
+    /// The last known eligible leader replicas, used when no others remain (KIP-966).
     pub last_known_elr: Option<Vec<i32>>,
-    /// Replicas on brokers or disks that are down.
+    /// Replicas whose broker or log directory is offline.
     pub offline: Vec<i32>,
 }
 
-/// What may be wrong with a partition, as `kafka-topics --describe` filters.
+/// A partition problem, matching the filters of `kafka-topics --describe`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum PartitionProblem {
@@ -61,13 +61,13 @@ pub enum PartitionProblem {
     UnderReplicated,
     /// No leader, or a leader that is not a live broker.
     Unavailable,
-    /// Fewer in sync than `min.insync.replicas`: acks=all is refused.
+    /// The ISR is below `min.insync.replicas`, so writes with `acks=all` are rejected.
     UnderMinIsr,
-    /// Exactly as many in sync as needed: one more loss stops acks=all.
+    /// The ISR is exactly `min.insync.replicas`, so one more failure stops writes with `acks=all`.
     AtMinIsr,
 }
 
-/// A partition that has one of the problems asked for.
+/// A partition that has one of the requested problems.
 #[derive(Clone, Debug, Serialize)]
 pub struct Problem {
     /// The topic.
@@ -80,7 +80,7 @@ pub struct Problem {
 }
 
 impl DescribedPartition {
-    /// Whether the partition has the problem, given the topic's `min.insync.replicas` and the brokers that are alive.
+    /// Returns whether the partition has `problem`, given the topic's `min.insync.replicas` and the live brokers.
     pub fn has(&self, problem: PartitionProblem, min_isr: usize, live: &BTreeSet<i32>) -> bool {
         match problem {
             PartitionProblem::UnderReplicated => self.isr.len() < self.replicas.len(),
@@ -92,30 +92,30 @@ impl DescribedPartition {
 }
 
 impl DescribedTopic {
-    /// `min.insync.replicas`, 1 when it is not known.
+    /// Returns `min.insync.replicas`, or 1 if it is unknown.
     pub fn min_isr(&self) -> usize {
         self.known_min_isr().unwrap_or(1)
     }
 
-    /// `min.insync.replicas`, where the cluster lets one read it.
+    /// Returns `min.insync.replicas`, if the config could be read.
     pub fn known_min_isr(&self) -> Option<usize> {
         let entry = self.configs.iter().find(|c| c.name == "min.insync.replicas");
         entry.and_then(|c| c.value.as_deref()?.parse().ok())
     }
 
-    /// Replicas of the first partition.
+    /// Returns the replica count of the first partition.
     pub fn replication_factor(&self) -> usize {
         self.partitions.first().map_or(0, |p| p.replicas.len())
     }
 
-    /// Settings of the topic itself.
+    /// Returns the configs that are set on the topic itself.
     pub fn overrides(&self) -> impl Iterator<Item = &ConfigEntry> {
         self.configs.iter().filter(|c| c.source == configs::Source::Topic)
     }
 }
 
-/// Describes topics by name, or all of them, each with its own answer. `page` is the number of partitions asked for at
-/// once (`response.partition.limit`, KIP-966).
+/// Describes the named topics, or all topics, with a result for each. `page` is the number of partitions per request
+/// (`response.partition.limit`, KIP-966).
 pub async fn describe(
     cluster: &Cluster,
     names: Option<&[String]>,
@@ -138,7 +138,7 @@ pub async fn describe(
         Err(_) => by_metadata(cluster, names).await?,
     };
     let found: Vec<Resource> = topics.iter().filter(|(_, t)| t.is_ok()).map(|(n, _)| Resource::topic(n)).collect();
-    // Who may describe a topic may lack the right to read its settings: the partitions are shown in any case.
+    // The caller may have Describe but not DescribeConfigs. Return the partitions anyway.
     for described in configs::describe(cluster, &found, false).await.unwrap_or_default() {
         if let Some(Ok(topic)) = topics.get_mut(&described.resource.name) {
             topic.configs = described.result.unwrap_or_default();
@@ -179,7 +179,7 @@ async fn by_pages(cluster: &Cluster, names: &[String], page: i32) -> Result<Foun
                 last_known_elr: p.last_known_elr,
                 offline: p.offline_replicas,
             });
-            // A topic may go on where the last page of it ended.
+            // A topic may continue from the previous page.
             let topic = found.entry(name.clone()).or_insert_with(|| {
                 Ok(DescribedTopic {
                     name,
@@ -234,7 +234,7 @@ async fn by_metadata(cluster: &Cluster, names: &[String]) -> Result<Found> {
     Ok(topics.collect())
 }
 
-/// The partitions of these topics that have any of the problems.
+/// Returns the partitions of `topics` that have any of the `wanted` problems.
 pub async fn problems(
     cluster: &Cluster,
     topics: &[DescribedTopic],

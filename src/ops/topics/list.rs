@@ -1,4 +1,4 @@
-//! All topics at a glance.
+//! Lists topics with summary figures.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -14,27 +14,27 @@ use logbus_wire::messages::describe_log_dirs::DescribeLogDirsRequest;
 pub struct ListedTopic {
     /// The name.
     pub name: String,
-    /// The id in Kafka's base64; `None` from brokers that have none.
+    /// The topic ID in Kafka's base64, or `None` from brokers without topic IDs.
     pub id: Option<String>,
-    /// Whether it is one of the cluster's own.
+    /// Whether it is an internal topic.
     pub internal: bool,
     /// Number of partitions.
     pub partitions: usize,
-    /// Replicas of the first partition.
+    /// The replica count of the first partition.
     pub replication_factor: usize,
     /// Partitions whose ISR is smaller than their replica set.
     pub under_replicated: usize,
-    /// Partitions without leader.
+    /// Partitions without a leader.
     pub offline: usize,
-    /// What takes more requests to know.
+    /// Figures that need further requests.
     #[serde(flatten)]
     pub detail: TopicDetail,
 }
 
-/// Facts about a topic that need more than Metadata; `None` where they were not asked for or not to be had.
+/// Figures that Metadata does not provide. Each is `None` if it was not requested or is unavailable.
 #[derive(Clone, Debug, Default, Serialize)]
 pub struct TopicDetail {
-    /// Bytes on the leaders' disks.
+    /// Size of the leader replicas in bytes.
     pub bytes: Option<i64>,
     /// Sum of log end offset minus log start offset.
     pub records: Option<i64>,
@@ -42,10 +42,10 @@ pub struct TopicDetail {
     pub last_record_ms: Option<i64>,
 }
 
-/// Lists topics by name. With `detail`, asks brokers for sizes and leaders for their ends.
+/// Lists topics sorted by name. With `detail`, also requests their sizes and offsets.
 ///
 /// # Errors
-/// [`crate::OpsError`] when the cluster cannot be asked; missing details are not errors.
+/// [`crate::OpsError`] if the cluster is unreachable. Missing details are not errors.
 pub async fn list(cluster: &Cluster, include_internal: bool, detail: bool) -> Result<Vec<ListedTopic>> {
     let metadata = cluster.metadata(Topics::All).await?;
     let mut details = if detail { details(cluster, &metadata).await? } else { BTreeMap::new() };
@@ -80,8 +80,8 @@ async fn details(cluster: &Cluster, metadata: &Metadata) -> Result<BTreeMap<Stri
     for ((topic, _, _), bytes) in sizes.iter().filter(|((t, p, broker), _)| cluster.leader(t, *p) == Some(*broker)) {
         *details.entry(topic.clone()).or_default().bytes.get_or_insert(0) += bytes;
     }
-    // What some partitions do not tell is not told of the topic: a part would pass for the whole. Who tells nothing at all
-    // may have nothing, but not where there are records.
+    // Omit a topic's size if any partition is missing, because a partial sum would look complete. A broker that reports
+    // no replicas may be empty, unless the partition has records.
     let told: BTreeSet<i32> = sizes.keys().map(|(.., broker)| *broker).collect();
     let offset = |found: &BTreeMap<At, _>, at: &At| found.get(at).and_then(known);
     for topic in metadata.topics.values() {
@@ -108,7 +108,7 @@ fn known(answer: &std::result::Result<FoundOffset, ErrorCode>) -> Option<i64> {
     answer.as_ref().ok().map(|found| found.offset)
 }
 
-/// One figure of each topic out of those of its partitions; none where one of them is missing.
+/// Combines the partitions' values into one per topic. Omits a topic if any of its values is missing.
 fn whole(
     answers: &BTreeMap<At, std::result::Result<FoundOffset, ErrorCode>>,
     figure: impl Fn(&At, FoundOffset) -> Option<i64>,
@@ -125,7 +125,7 @@ fn whole(
     topics.into_iter().filter_map(|(topic, figure)| Some((topic.clone(), figure?))).collect()
 }
 
-/// Bytes of each replica, by topic, partition and broker; brokers that do not answer are left out.
+/// Returns the size of each replica, by topic, partition and broker. Brokers that do not respond are omitted.
 pub async fn sizes(cluster: &Cluster, metadata: &Metadata) -> BTreeMap<(String, i32, i32), i64> {
     let mut asked = tokio::task::JoinSet::new();
     for &broker in metadata.brokers.keys() {

@@ -1,4 +1,4 @@
-//! How evenly a topic is spread: partitions that hold or get more than their share, and keys that make them so.
+//! Measures partition skew: partitions that hold or receive more than their share, and the keys that cause it.
 
 use std::collections::{BTreeMap, HashMap};
 use std::time::{Duration, Instant};
@@ -10,7 +10,7 @@ use crate::Result;
 use logbus_client::{At, Cluster, Consumer, ConsumerConfig, Isolation, OffsetAt, StartAt, Topics};
 use logbus_model::{SortRows as _, TimestampMs};
 
-/// Longest time for reading the sample.
+/// Maximum time for reading the sample.
 const LONGEST: Duration = Duration::from_secs(60);
 
 /// One partition.
@@ -20,56 +20,56 @@ pub struct Share {
     pub partition: i32,
     /// Its leader.
     pub leader: Option<i32>,
-    /// Records that it keeps.
+    /// Number of retained records.
     pub records: i64,
     /// Bytes on the leader's disk.
     pub bytes: Option<i64>,
-    /// Records that came a second, over the window.
+    /// Records produced per second over the window.
     pub rate: f64,
-    /// Its records beside the mean of all partitions: 1 is even.
+    /// Its record count relative to the mean of all partitions. 1 means even.
     pub of_mean: f64,
-    /// Its rate beside the mean.
+    /// Its rate relative to the mean.
     pub rate_of_mean: f64,
 }
 
 /// One key of the sample.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct HotKey {
-    /// The key as text; `None` for records without.
+    /// The key as text, or `None` for records without a key.
     pub key: Option<String>,
     /// The partition with most of its records.
     pub partition: i32,
-    /// Records of the sample with it.
+    /// Number of sampled records with this key.
     pub records: u64,
 }
 
-/// A topic's spread.
+/// The skew of a topic.
 #[derive(Clone, Debug, Serialize)]
 pub struct Skew {
     /// The topic.
     pub topic: String,
-    /// By number.
+    /// The partitions, sorted by index.
     pub partitions: Vec<Share>,
-    /// Partitions that do not tell what they hold, as those without leader; the mean is that of the others.
+    /// Partitions whose offsets are unavailable, for example without a leader. The means exclude them.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub untold: Vec<i32>,
-    /// Records that were read to find keys.
+    /// Number of records that were sampled for keys.
     pub sampled: u64,
-    /// The most frequent keys of the sample, first the most frequent.
+    /// The most frequent keys of the sample, in descending order.
     pub keys: Vec<HotKey>,
 }
 
 impl Skew {
-    /// The largest share beside the mean, of what is kept or of what comes.
+    /// Returns the highest ratio to the mean, of record counts or rates.
     pub fn worst(&self) -> f64 {
         self.partitions.iter().map(|share| share.of_mean.max(share.rate_of_mean)).fold(0.0, f64::max)
     }
 }
 
-/// Looks at a topic: rates over the last `window`, keys of the last `sample` records of all partitions together.
+/// Measures a topic's skew: rates over the last `window`, and keys of the last `sample` records across all partitions.
 ///
 /// # Errors
-/// [`crate::OpsError`] when the topic is not there or cannot be read.
+/// [`crate::OpsError`] if the topic does not exist or cannot be read.
 pub async fn skew(cluster: &Cluster, topic: &str, window: Duration, sample: u64, keys: usize) -> Result<Skew> {
     let described = cluster.topic(topic, true).await?;
     let metadata = cluster.metadata(Topics::Named(&[topic.to_owned()])).await?;
@@ -92,7 +92,7 @@ pub async fn skew(cluster: &Cluster, topic: &str, window: Duration, sample: u64,
         let told = |map: &BTreeMap<At, std::result::Result<logbus_client::FoundOffset, _>>| {
             map.get(&at).and_then(|found| found.as_ref().ok()).copied()
         };
-        // As one without records it would make the shares of the others look too large.
+        // Counting this partition as empty would inflate the shares of the others.
         let (Some(start), Some(end), Some(first)) = (told(&starts), told(&ends), told(&firsts)) else {
             untold.push(p.index);
             continue;
@@ -126,7 +126,7 @@ fn beside_the_mean(shares: &mut [Share]) {
     }
 }
 
-/// Reads the last records of each partition, as many of each as its share of all is, and counts their keys.
+/// Reads the last records of each partition, in proportion to its size, and counts their keys.
 async fn hot_keys(
     cluster: &Cluster,
     topic: &str,
@@ -148,7 +148,7 @@ async fn hot_keys(
     let (begun, mut sampled) = (Instant::now(), 0);
     while !open.is_empty() && begun.elapsed() < LONGEST {
         let polled = consumer.poll(Duration::from_secs(1)).await?;
-        // Nothing more comes: markers of transactions count as offsets, but are no records.
+        // No more records will come: transaction markers have offsets but are not delivered.
         if polled.is_empty() {
             break;
         }
@@ -188,7 +188,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn shares_are_told_beside_the_mean() {
+    fn shares_are_relative_to_the_mean() {
         let share = |partition, records, rate| Share {
             partition,
             leader: None,

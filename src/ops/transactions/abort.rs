@@ -1,4 +1,4 @@
-//! Ending transactions that their producers do not end.
+//! Aborts transactions that their producers do not complete.
 
 use crate::Result;
 use logbus_client::{ClientError, Cluster, Target};
@@ -6,26 +6,26 @@ use logbus_model::ErrorCode;
 use logbus_wire::messages::init_producer_id::InitProducerIdRequest;
 use logbus_wire::messages::write_txn_markers::{WritableTxnMarker, WritableTxnMarkerTopic, WriteTxnMarkersRequest};
 
-/// Which open transaction of a partition is to be aborted.
+/// The open transaction to abort in a partition.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct AbortSpec {
     /// The topic.
     pub topic: String,
     /// The partition.
     pub partition: i32,
-    /// The producer.
+    /// The producer ID.
     pub producer_id: i64,
-    /// Its epoch.
+    /// The producer epoch.
     pub producer_epoch: i16,
-    /// Epoch of the coordinator for whom the marker is written; not lower than that of the last one.
+    /// The coordinator epoch for the marker. It must not be lower than that of the last marker.
     pub coordinator_epoch: i32,
 }
 
-/// Writes the marker that a coordinator would write to abort a transaction, at the leader of the partition. It asks for
-/// the right to act on the cluster.
+/// Writes an abort marker to the partition's leader, as a coordinator would. Requires permissions on the cluster
+/// resource.
 ///
 /// # Errors
-/// [`crate::OpsError`] when the leader cannot be asked, or refuses.
+/// [`crate::OpsError`] if the leader is unreachable or rejects the request.
 pub async fn abort(cluster: &Cluster, spec: &AbortSpec) -> Result<()> {
     let topic = cluster.topic(&spec.topic, true).await?;
     let about = || format!("cannot abort the transaction in {}-{}", spec.topic, spec.partition);
@@ -56,8 +56,8 @@ pub async fn abort(cluster: &Cluster, spec: &AbortSpec) -> Result<()> {
     Ok(ClientError::check(code, None, about)?)
 }
 
-/// Ends the open transaction of a transactional id, as a new producer with that id would when it begins; whoever still
-/// holds the id is fenced.
+/// Ends the open transaction of a transactional ID by initializing a new producer with that ID. This fences the current
+/// producer.
 pub async fn terminate(cluster: &Cluster, transactional_id: &str) -> Result<()> {
     let timeout = cluster.config().request_timeout.as_millis();
     let request = InitProducerIdRequest {
@@ -68,7 +68,7 @@ pub async fn terminate(cluster: &Cluster, transactional_id: &str) -> Result<()> 
     let mut pause = logbus_client::Backoff::new(cluster.config());
     loop {
         let answer = cluster.request(Target::Transaction(transactional_id), &request).await?;
-        // The coordinator is still at ending it.
+        // The coordinator is still completing the transaction.
         let busy = ErrorCode::from_code(answer.error_code) == ErrorCode::ConcurrentTransactions;
         if busy && pause.pause().await {
             continue;

@@ -1,4 +1,4 @@
-//! Transactions that a partition still waits for, and that no coordinator will end.
+//! Finds hanging transactions: they are open in a partition, but no coordinator will complete them.
 
 use serde::Serialize;
 
@@ -8,31 +8,31 @@ use crate::{Refusal, Result};
 use logbus_client::{At, ClientError, Cluster, Topics};
 use logbus_model::SortRows as _;
 
-/// A transaction that hangs in a partition.
+/// A hanging transaction in a partition.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct Hanging {
     /// The topic.
     pub topic: String,
     /// The partition.
     pub partition: i32,
-    /// Who began it, and where.
+    /// The producer, and the transaction's start offset.
     #[serde(flatten)]
     pub producer: Producer,
 }
 
-/// What hangs, and what does not tell.
+/// The result of a search for hanging transactions.
 #[derive(Clone, Debug, Default)]
 pub struct Search {
-    /// Transactions that hang.
+    /// The hanging transactions.
     pub found: Vec<Hanging>,
-    /// Partitions that do not tell their producers, and why.
+    /// The partitions that could not be checked, with the reason.
     pub untold: Vec<(At, Refusal)>,
 }
 
-/// The partitions of some topics, or of all, that `broker` has a replica of where one is named.
+/// Returns the partitions of `topics`, or of all topics. With `broker`, returns only those that have a replica on it.
 ///
 /// # Errors
-/// [`crate::OpsError`] when the cluster cannot be asked, or one of the topics is not there.
+/// [`crate::OpsError`] if the cluster is unreachable or a topic does not exist.
 pub async fn partitions_to_search(cluster: &Cluster, topics: &[String], broker: Option<i32>) -> Result<Vec<At>> {
     let asked = if topics.is_empty() { Topics::All } else { Topics::Named(topics) };
     let described = cluster.metadata(asked).await?;
@@ -45,8 +45,8 @@ pub async fn partitions_to_search(cluster: &Cluster, topics: &[String], broker: 
     Ok(found)
 }
 
-/// Those of `partitions` in which a transaction is open for longer than `older_than_ms`, though the coordinator of its
-/// transactional id does not know the partition as part of it, or nobody knows the producer.
+/// Finds open transactions in `partitions` that have been idle for longer than `older_than_ms`, and that no coordinator
+/// tracks for that partition.
 pub async fn find_hanging(
     cluster: &Cluster,
     partitions: &[At],

@@ -1,4 +1,4 @@
-//! What holds readers of committed records back: the oldest open transaction of a partition, and whose it is.
+//! Finds what blocks `read_committed` consumers: the oldest open transaction of each partition, and its producer.
 
 use std::collections::BTreeMap;
 
@@ -10,53 +10,53 @@ use crate::{Refusal, Result};
 use logbus_client::{At, Cluster, Isolation, OffsetAt};
 use logbus_model::ErrorCode;
 
-/// A partition whose readers of committed records cannot reach the end.
+/// A partition in which `read_committed` consumers cannot reach the end.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct HeldBack {
     /// The topic.
     pub topic: String,
     /// The partition.
     pub partition: i32,
-    /// The last stable offset: up to there they see.
+    /// The last stable offset, up to which `read_committed` consumers can read.
     pub stable_offset: i64,
-    /// Where the others see to.
+    /// The high watermark, up to which other consumers can read.
     pub end_offset: i64,
-    /// Who began the transaction; `None` if it ended while this was asked.
+    /// The transaction's producer. `None` if the transaction ended during the lookup.
     pub producer: Option<Producer>,
-    /// The transaction as its coordinator knows it; `None` if it does not: nobody will end it.
+    /// The transaction as its coordinator describes it. `None` if no coordinator tracks it, so that it is hanging.
     pub transaction: Option<Described>,
 }
 
 impl HeldBack {
-    /// Whose transaction it is; `None` if it has ended.
+    /// Describes the transaction, or returns `None` if it has ended.
     pub fn whose(&self) -> Option<String> {
         let producer = self.producer.as_ref()?.producer_id;
         Some(match &self.transaction {
             Some(transaction) => format!("transaction {}", transaction.transactional_id),
-            None => format!("a transaction of producer {producer} that hangs"),
+            None => format!("a hanging transaction of producer {producer}"),
         })
     }
 
-    /// Since when it is open, in milliseconds since 1970.
+    /// Returns the transaction's start time, in milliseconds since the Unix epoch.
     pub fn began_ms(&self) -> Option<i64> {
         let told = self.transaction.as_ref().and_then(|transaction| transaction.started_ms);
         told.or_else(|| Some(self.producer.as_ref()?.last_timestamp_ms))
     }
 }
 
-/// What holds readers back, and what does not tell.
+/// The result of a search for blocked partitions.
 #[derive(Clone, Debug, Default)]
 pub struct Answer {
-    /// Partitions whose readers are held back.
+    /// The partitions that an open transaction blocks.
     pub held_back: Vec<HeldBack>,
-    /// Partitions that do not tell, and why.
+    /// The partitions that could not be checked, with the reason.
     pub untold: Vec<(At, Refusal)>,
 }
 
-/// Finds out what holds readers of committed records back in each of `partitions`.
+/// Finds the transaction that blocks `read_committed` consumers in each of `partitions`.
 pub async fn held_back(cluster: &Cluster, partitions: &[At]) -> Result<Answer> {
     let latest = || partitions.iter().map(|at| (at.clone(), OffsetAt::Latest)).collect::<Vec<_>>();
-    // In this order: what is appended between the two must not look held back.
+    // Keep this order, so that records appended between the two requests do not look blocked.
     let ends = cluster.list_offsets(latest(), Isolation::ReadUncommitted).await?;
     let mut stable = cluster.list_offsets(latest(), Isolation::ReadCommitted).await?;
     let mut answer = Answer::default();

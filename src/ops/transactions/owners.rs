@@ -18,7 +18,7 @@ pub(super) const MAX_TIMEOUT_MS: i64 = 15 * 60_000;
 /// An id that no ACL is expected to name. A user who may describe it has a wildcard ACL, or is a super user.
 const PROBE_ID: &str = "logbus-access-probe";
 
-/// Who will end a transaction that is open in a partition.
+/// The owner of a transaction that is open in a partition.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Owner {
     /// Its coordinator tracks it, and ends it on the producer's request or at its timeout.
@@ -27,11 +27,11 @@ pub enum Owner {
     Hanging,
     /// It ended while it was looked up.
     Ended,
-    /// The evidence is not enough to tell.
+    /// The evidence is insufficient.
     Unknown(Refusal),
 }
 
-/// How complete the coordinators' lists of transactional ids are.
+/// The completeness of the coordinators' lists of transactional ids.
 #[derive(Clone, Debug)]
 enum Listing {
     Complete,
@@ -109,7 +109,8 @@ fn unlisted(producer: &Producer, listing: &Listing, is_expired: bool) -> Owner {
         Listing::Authorized => (ErrorCode::InvalidTxnState, "it is recent, and an ACL may hide its transactional id"),
         Listing::Incomplete(refusal) => (refusal.code, refusal.text()),
     };
-    let message = format!("cannot tell whether the open transaction of producer {} hangs: {why}", producer.producer_id);
+    let message =
+        format!("cannot determine whether the open transaction of producer {} is hanging: {why}", producer.producer_id);
     Owner::Unknown(Refusal { code, message: Some(message) })
 }
 

@@ -1,4 +1,4 @@
-//! The producers that a partition remembers.
+//! Describes the producer state of partitions.
 
 use std::collections::BTreeMap;
 
@@ -9,31 +9,31 @@ use logbus_client::{At, Cluster, Target};
 use logbus_model::ErrorCode;
 use logbus_wire::messages::describe_producers::{DescribeProducersRequest, DescribeProducersResponse, TopicRequest};
 
-/// A producer as a partition remembers it.
+/// A producer in a partition's producer state.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct Producer {
-    /// Its id.
+    /// The producer ID.
     pub producer_id: i64,
-    /// Its epoch.
+    /// The producer epoch.
     pub producer_epoch: i32,
     /// Epoch of the coordinator that last wrote a marker; -1 before the first.
     pub coordinator_epoch: i32,
     /// Sequence of the last record; -1 for none.
     pub last_sequence: i32,
-    /// Time of the last record in milliseconds since 1970; -1 for none.
+    /// Timestamp of the last record in milliseconds since the Unix epoch; -1 for none.
     pub last_timestamp_ms: i64,
-    /// Where its open transaction begins.
+    /// The first offset of its open transaction.
     pub transaction_start: Option<i64>,
 }
 
-/// The producers of a partition, or why they are not told.
+/// The producers of a partition, or the error from describing them.
 pub type ProducersOf = Result<Vec<Producer>, Refusal>;
 
-/// Asks the leaders of partitions, or one broker, for the producers they remember.
+/// Describes the producers of `partitions`, from their leaders or from one broker.
 ///
 /// # Errors
-/// [`crate::OpsError`] when the cluster cannot be asked, or the broker that is named. Refusals, and leaders that do not answer,
-/// stand with each partition.
+/// [`crate::OpsError`] if the cluster or the named broker is unreachable. Rejections and unreachable leaders are
+/// returned per partition.
 pub async fn describe_producers(
     cluster: &Cluster,
     partitions: &[At],

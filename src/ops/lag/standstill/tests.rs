@@ -62,7 +62,7 @@ fn a_consumer_that_commits_rarely_is_ok_between_its_commits() {
 }
 
 #[test]
-fn a_backlog_is_judged_by_the_rate_of_the_commits() {
+fn a_backlog_is_evaluated_by_the_commit_rate() {
     assert_eq!(verdict(&standalone(), &regular(30, 20, 500), HOUR), Verdict::Ok);
     assert_eq!(verdict(&standalone(), &regular(30, 20, 40), HOUR), Verdict::FallingBehind { percent: 40 });
 }

@@ -1,4 +1,4 @@
-//! Balance is reached, and no cheaper way there exists.
+//! Checks that plans reach a balance at the lowest possible cost.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -22,7 +22,7 @@ fn unevenness(counts: &BTreeMap<i32, i64>) -> i64 {
     counts.values().map(|count| (floor - count).max(0) + (count - ceiling).max(0)).sum()
 }
 
-/// The least unevenness, and the fewest bytes that reach it, over every way to place the partitions.
+/// Returns the lowest imbalance over all placements, and the fewest bytes that reach it.
 fn cheapest(layout: &Layout) -> (i64, u64) {
     let brokers: Vec<i32> = layout.brokers.keys().copied().collect();
     let mut ways: Vec<(BTreeMap<At, Vec<i32>>, u64)> = vec![(BTreeMap::new(), 0)];
@@ -41,7 +41,7 @@ fn cheapest(layout: &Layout) -> (i64, u64) {
     ways.iter().map(|(way, bytes)| (unevenness(&counts(layout, way)), *bytes)).min().unwrap()
 }
 
-/// Without racks, which may forbid the cheapest way.
+/// Generates layouts without racks, which could rule out the cheapest plan.
 fn small() -> impl Strategy<Value = Layout> {
     layouts().prop_map(|mut layout| {
         layout.brokers = layout.brokers.into_keys().take(4).map(|id| (id, None)).collect();

@@ -1,4 +1,4 @@
-//! Plans are valid, spread over racks, and no cheaper one exists.
+//! Checks that plans are valid, rack-aware and minimal.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -52,12 +52,12 @@ pub fn after(layout: &Layout, plan: &Plan) -> BTreeMap<At, Vec<i32>> {
     now
 }
 
-/// Distinct replicas, on live brokers of `usable` only.
+/// Asserts that replicas are distinct and only on the `usable` brokers.
 pub fn check_valid(layout: &Layout, plan: &Plan, usable: &BTreeSet<i32>) {
     for (at, replicas) in after(layout, plan) {
         let distinct: BTreeSet<i32> = replicas.iter().copied().collect();
         assert_eq!(distinct.len(), replicas.len(), "{at:?} has a broker twice: {replicas:?}");
-        assert!(distinct.is_subset(usable), "{at:?} stands where it may not: {replicas:?} of {usable:?}");
+        assert!(distinct.is_subset(usable), "{at:?} is on an unusable broker: {replicas:?} of {usable:?}");
     }
 }
 
@@ -86,7 +86,7 @@ proptest! {
             prop_assert_eq!(now[at].contains(&placed.leader.unwrap()), true, "the leader stays");
             let (bytes, spread) = cheapest(&layout, placed, &usable, factor);
             least += bytes;
-            // What is taken away keeps the leader, which any set of most racks may hold in place of its rack's other.
+            // Keeping the leader costs no rack, because it can replace another replica on its own rack.
             prop_assert_eq!(layout.spread(&now[at]), spread, "{:?} -> {:?}", placed.replicas, &now[at]);
         }
         prop_assert_eq!(plan.bytes(), least);
@@ -115,7 +115,7 @@ proptest! {
             if placed.leader != Some(broker) {
                 prop_assert_eq!(now[at].first(), placed.replicas.first(), "the leader stays first");
             } else if placed.replicas.len() > 1 {
-                prop_assert!(placed.replicas.contains(&now[at][0]), "one that is in sync takes over");
+                prop_assert!(placed.replicas.contains(&now[at][0]), "an in-sync replica takes over");
             }
         }
         prop_assert_eq!(plan.bytes(), least);
@@ -141,14 +141,14 @@ proptest! {
 }
 
 #[test]
-fn a_broker_that_nobody_knows_is_not_drained() {
+fn rejects_unknown_brokers() {
     let layout = Layout { brokers: BTreeMap::from([(1, None)]), ..Layout::default() };
     assert_eq!(drain(&layout, 7), Err(PlanError::NoSuchBroker(7)));
     assert_eq!(replace(&layout, 1, 7), Err(PlanError::NoSuchBroker(7)));
 }
 
 #[test]
-fn a_factor_above_the_number_of_brokers_is_refused_by_name() {
+fn rejects_a_factor_above_the_broker_count() {
     let placed = Placed { replicas: vec![1], leader: Some(1), isr: vec![1], bytes: 5 };
     let layout = Layout {
         brokers: BTreeMap::from([(1, None), (2, None)]),
@@ -156,11 +156,11 @@ fn a_factor_above_the_number_of_brokers_is_refused_by_name() {
         ..Layout::default()
     };
     let error = replication_factor(&layout, 3).unwrap_err();
-    assert_eq!(error.to_string(), "t-0 needs 3 brokers, and 2 may hold it");
+    assert_eq!(error.to_string(), "not enough brokers for t-0: 3 needed, 2 available");
 }
 
 #[test]
-fn a_replica_out_of_sync_is_given_up_before_one_in_sync() {
+fn out_of_sync_replicas_are_removed_first() {
     let placed = Placed { replicas: vec![3, 1, 2], leader: Some(1), isr: vec![1, 2], bytes: 5 };
     let layout = Layout {
         brokers: (1..=3).map(|id| (id, None)).collect(),
@@ -173,7 +173,7 @@ fn a_replica_out_of_sync_is_given_up_before_one_in_sync() {
 
 /// Brokers 1 and 2 on one rack, 3 and 4 on the other, of which 3 is down.
 #[test]
-fn a_replica_on_a_broker_that_is_down_stands_in_its_rack() {
+fn a_replica_on_an_offline_broker_counts_for_its_rack() {
     let rack = |id: i32| Some(if id < 3 { "a" } else { "b" }.to_owned());
     let placed = Placed { replicas: vec![1, 3], leader: Some(1), isr: vec![1], bytes: 5 };
     let layout = Layout {
