@@ -12,7 +12,7 @@ use logbus_model::{SortRows as _, TimestampMs};
 
 /// Default time before expiry at which a certificate causes a warning.
 pub const SOON: Duration = Duration::from_secs(14 * DAY as u64);
-/// A certificate that expires within a day fails the check, because nobody may be available to renew it in time.
+/// A certificate that expires within a day fails the check, because operators may not renew it in time.
 const DAY: i64 = 24 * 3600;
 /// Short-lived certificates are renewed late, so they warn only in the last quarter of their lifetime and fail in the
 /// last tenth.

@@ -44,7 +44,7 @@ where
     Ok(outcomes)
 }
 
-/// Whether the whole request was rejected for its size. The error code alone also stands for a topic policy.
+/// Whether the whole request was rejected for its size. A topic policy returns the same error code.
 fn is_too_large<R>(outcome: &Outcome<R>) -> bool {
     let Err(refusal) = &outcome.result else { return false };
     refusal.code == ErrorCode::PolicyViolation && refusal.text().to_ascii_lowercase().contains("excessively large")
