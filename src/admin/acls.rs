@@ -1,4 +1,4 @@
-//! Access control lists, as Confluent's API has them.
+//! ACL endpoints, compatible with Confluent's REST API.
 
 use axum::Json;
 use axum::extract::rejection::{JsonRejection, PathRejection, QueryRejection};
@@ -19,10 +19,10 @@ use logbus_model::acl::{Operation, PatternType, Permission, ResourceType};
 use logbus_ops::acls::{self, Acl, Entry, Filter, Pattern};
 use logbus_ops::cluster::Side;
 
-/// Entries that one request may add: each is a record of the metadata.
+/// Maximum number of ACLs in one request. Each becomes a metadata record.
 const MOST: usize = 1_000;
 
-/// The words of the API for those of the model: the document lists them.
+/// Defines API enums that mirror the model's, so that the OpenAPI document lists their values.
 macro_rules! words {
     ($($(#[$doc:meta])* $name:ident of $model:ident { $($word:ident),* })*) => {$(
         $(#[$doc])*
@@ -39,20 +39,21 @@ macro_rules! words {
 }
 
 words! {
-    /// What is protected.
+    /// The resource type of an ACL.
     AclResourceType of ResourceType { Any, Topic, Group, Cluster, TransactionalId, DelegationToken, User }
-    /// How the name of a resource is to be read. `ANY` and `MATCH` are for searches: `MATCH` finds all that applies to a name.
+    /// How the resource name is matched. `ANY` and `MATCH` are only valid in filters: `MATCH` finds every ACL that
+    /// applies to a name.
     AclPatternType of PatternType { Any, Match, Literal, Prefixed }
-    /// What may be done, or not.
+    /// The operation that an ACL allows or denies.
     AclOperation of Operation {
         Any, All, Read, Write, Create, Delete, Alter, Describe, ClusterAction, DescribeConfigs, AlterConfigs,
         IdempotentWrite, CreateTokens, DescribeTokens, TwoPhaseCommit
     }
-    /// Whether it may be done.
+    /// Whether an ACL allows or denies the operation.
     AclPermission of Permission { Any, Deny, Allow }
 }
 
-/// An entry.
+/// An ACL.
 #[derive(Debug, Serialize, ToSchema)]
 pub(super) struct AclData {
     cluster_id: String,
@@ -61,9 +62,9 @@ pub(super) struct AclData {
     resource_name: String,
     #[schema(value_type = AclPatternType)]
     pattern_type: PatternType,
-    /// `User:alice`.
+    /// The principal, such as `User:alice`.
     principal: String,
-    /// An address or a network; `*` for all.
+    /// An IP address or a network, or `*` for all hosts.
     host: String,
     #[schema(value_type = AclOperation)]
     operation: Operation,
@@ -71,38 +72,38 @@ pub(super) struct AclData {
     permission: Permission,
 }
 
-/// Entries that were taken away.
+/// The deleted ACLs.
 #[derive(Debug, Serialize, ToSchema)]
 pub(super) struct DeleteAclsResponse {
     data: Vec<Resource<AclData>>,
 }
 
-/// An entry to add.
+/// An ACL to create.
 #[derive(Debug, Deserialize, ToSchema)]
 pub(super) struct CreateAclRequest {
     resource_type: AclResourceType,
-    /// `kafka-cluster` for the cluster; `*` for all of a kind.
+    /// The resource name: `kafka-cluster` for the cluster, or `*` for all resources of the type.
     #[schema(min_length = 1)]
     resource_name: String,
     pattern_type: AclPatternType,
-    /// `User:alice`; `User:*` is everybody.
+    /// The principal, such as `User:alice`. `User:*` matches all users.
     #[schema(pattern = "^.+:.*$")]
     principal: String,
-    /// An address or a network; `*` for all.
+    /// An IP address or a network, or `*` for all hosts.
     #[schema(min_length = 1)]
     host: String,
     operation: AclOperation,
     permission: AclPermission,
 }
 
-/// Entries to add.
+/// ACLs to create.
 #[derive(Debug, Deserialize, ToSchema)]
 pub(super) struct CreateAclsRequest {
     #[schema(max_items = 1000)]
     data: Vec<CreateAclRequest>,
 }
 
-/// Which entries; all when nothing is said.
+/// An ACL filter. An omitted field matches any value.
 #[derive(Debug, Deserialize, IntoParams)]
 #[into_params(parameter_in = Query)]
 pub(super) struct AclsQuery {
@@ -116,7 +117,7 @@ pub(super) struct AclsQuery {
     permission: Option<AclPermission>,
 }
 
-/// Which entries to take away: these four have to be said.
+/// A filter for the ACLs to delete. All four fields are required.
 #[derive(Debug, Deserialize, IntoParams)]
 #[into_params(parameter_in = Query)]
 pub(super) struct DeleteAclsQuery {
@@ -130,12 +131,12 @@ pub(super) struct DeleteAclsQuery {
     permission: AclPermission,
 }
 
-/// Names of an entry; any when left out or empty.
+/// The name fields of an ACL filter. An omitted or empty field matches any value.
 #[derive(Debug, Deserialize, IntoParams)]
 #[into_params(parameter_in = Query)]
 pub(super) struct AclNamesQuery {
     resource_name: Option<String>,
-    /// `User:alice`.
+    /// The principal, such as `User:alice`.
     principal: Option<String>,
     host: Option<String>,
 }
@@ -173,7 +174,7 @@ impl From<DeleteAclsQuery> for Filter {
 }
 
 impl CreateAclRequest {
-    /// The entry, if it is one: what stands for several is for searches.
+    /// Converts the request to an ACL, rejecting values that are only valid in filters.
     fn into_acl(self) -> Answer<Acl> {
         let pattern =
             Pattern { kind: self.resource_type.into(), name: self.resource_name, pattern: self.pattern_type.into() };
@@ -191,14 +192,14 @@ impl CreateAclRequest {
             ("permission", entry.permission == Permission::Any, "ANY"),
         ];
         if let Some((field, _, word)) = wrong.into_iter().find(|(_, is_wrong, _)| *is_wrong) {
-            return Err(Problem::bad_request(format!("{field} cannot be {word}: that is for searches")));
+            return Err(Problem::bad_request(format!("{field} cannot be {word}, which is only valid in a filter")));
         }
         pattern.kind.check(entry.operation).map_err(Problem::bad_request)?;
         Ok(Acl { pattern, entry })
     }
 }
 
-/// The link that finds this entry and no other.
+/// Returns a URL whose filter matches only this ACL.
 fn link(cluster: &Place, acl: &Acl) -> String {
     cluster.only("acls").found_by(&[
         ("resource_type", acl.pattern.kind.name()),
@@ -228,13 +229,13 @@ fn resource(cluster: &Place, cluster_id: &str, acl: Acl) -> Resource<AclData> {
 
 async fn add(state: &AdminState, wanted: &[Acl]) -> Answer<()> {
     for (acl, outcome) in acls::add(&state.cluster, Side::Brokers, wanted).await? {
-        let about = || format!("cannot add the entry of {} for {}", acl.pattern, acl.entry.principal);
+        let about = || format!("cannot create the ACL on {} for {}", acl.pattern, acl.entry.principal);
         outcome.map_err(|refusal| Problem::from(refusal.about(about())))?;
     }
     Ok(())
 }
 
-/// The entries of the access control lists that fit.
+/// Lists the ACLs that match a filter.
 #[utoipa::path(get, path = "/v3/clusters/{cluster_id}/acls", tag = "ACL", params(ClusterPath, AclsQuery, AclNamesQuery),
     responses((status = 200, body = Collection<AclData>), (status = 400, body = ErrorBody),
         (status = 404, body = ErrorBody)))]
@@ -252,10 +253,10 @@ pub(super) async fn list_acls(
     Ok(Json(Collection::new("KafkaAclList", &cluster.only("acls"), list)))
 }
 
-/// Adds an entry.
+/// Creates an ACL.
 #[utoipa::path(post, path = "/v3/clusters/{cluster_id}/acls", tag = "ACL", params(ClusterPath),
     request_body = CreateAclRequest,
-    responses((status = 201, description = "It is there. `Location` finds it."), (status = 400, body = ErrorBody),
+    responses((status = 201, description = "The ACL was created. `Location` has its URL."), (status = 400, body = ErrorBody),
         (status = 404, body = ErrorBody)))]
 pub(super) async fn create_acl(
     Caller(state): Caller,
@@ -270,10 +271,10 @@ pub(super) async fn create_acl(
     Ok((StatusCode::CREATED, [(LOCATION, link(&cluster, &wanted))]))
 }
 
-/// Adds several entries. Where one is refused the others may be there: the same request can be sent again.
+/// Creates several ACLs. If one is rejected, the others may still be created. The request is safe to retry.
 #[utoipa::path(post, path = "/v3/clusters/{cluster_id}/acls:batch", tag = "ACL", params(ClusterPath),
     request_body = CreateAclsRequest,
-    responses((status = 201, description = "They are there."), (status = 400, body = ErrorBody),
+    responses((status = 201, description = "The ACLs were created."), (status = 400, body = ErrorBody),
         (status = 404, body = ErrorBody)))]
 pub(super) async fn create_acls(
     Caller(state): Caller,
@@ -283,7 +284,10 @@ pub(super) async fn create_acls(
 ) -> Answer<StatusCode> {
     let (Path(path), Json(body)) = (path?, body?);
     if body.data.len() > MOST {
-        return Err(Problem::bad_request(format!("{} entries at once: send {MOST} at most", body.data.len())));
+        return Err(Problem::bad_request(format!(
+            "the request has {} ACLs: send at most {MOST} at a time",
+            body.data.len()
+        )));
     }
     let wanted = body.data.into_iter().map(CreateAclRequest::into_acl).collect::<Answer<Vec<_>>>()?;
     enter(&state, &base, own(&path), Topics::None).await?;
@@ -293,7 +297,7 @@ pub(super) async fn create_acls(
     Ok(StatusCode::CREATED)
 }
 
-/// Takes the entries away that fit, and says which they were.
+/// Deletes the ACLs that match a filter, and returns them.
 #[utoipa::path(delete, path = "/v3/clusters/{cluster_id}/acls", tag = "ACL",
     params(ClusterPath, DeleteAclsQuery, AclNamesQuery),
     responses((status = 200, body = DeleteAclsResponse), (status = 400, body = ErrorBody),
@@ -309,7 +313,7 @@ pub(super) async fn delete_acls(
     let (cluster, _) = enter(&state, &base, own(&path), Topics::None).await?;
     let mut data = Vec::new();
     for taken in acls::remove(&state.cluster, Side::Brokers, &[names.within(query.into())]).await? {
-        let taken = taken.map_err(|refusal| Problem::from(refusal.about("cannot take entries away")))?;
+        let taken = taken.map_err(|refusal| Problem::from(refusal.about("cannot delete ACLs")))?;
         data.extend(taken);
     }
     data.sort_rows();
@@ -330,7 +334,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_for_searches_is_no_entry() {
+    fn rejects_values_that_are_only_valid_in_filters() {
         assert_eq!(read(("host", "10.0.0.1")).unwrap().entry.host, "10.0.0.1");
         for (field, word) in [
             ("resource_type", "ANY"),
@@ -340,7 +344,7 @@ mod tests {
             ("permission", "ANY"),
         ] {
             let said = read((field, word)).unwrap_err().into_message();
-            assert_eq!(said, format!("{field} cannot be {word}: that is for searches"));
+            assert_eq!(said, format!("{field} cannot be {word}, which is only valid in a filter"));
         }
         let said = read(("resource_type", "CLUSTER")).unwrap_err().into_message();
         assert!(said.starts_with("a cluster has no operation read; it has all, "), "{said}");

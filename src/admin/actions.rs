@@ -1,5 +1,7 @@
-//! Actions stand behind a name, `brokers/7:drain`, and the router takes no more than the name. So each gets a place of its own
-//! before the router looks, and a method that an action does not have is refused like any other.
+//! Routing for custom actions such as `brokers/7:drain`.
+//!
+//! The router cannot match a suffix after a path parameter, so the action is rewritten to a path segment of its own
+//! before routing. An unsupported method on an action is then rejected as on any other route.
 
 use axum::Router;
 use axum::extract::Request;
@@ -7,11 +9,11 @@ use axum::http::{Method, Uri};
 use axum::middleware::{Next, from_fn};
 use axum::response::Response;
 
-/// What can be done to one of a list. The router has it at `/~ACTION` below the name.
+/// The actions, as (collection, action). Each is routed at `/~ACTION` below the resource.
 const ACTIONS: [(&str, &str); 4] =
     [("clusters", "elect"), ("brokers", "drain"), ("partitions", "elect"), ("transactions", "abort")];
 
-/// The routes behind this door.
+/// Wraps the routes so that action paths are rewritten before routing.
 pub(super) fn before(routes: Router) -> Router {
     Router::new().fallback_service(routes).layer(from_fn(place))
 }
@@ -34,7 +36,8 @@ fn placed(method: &Method, uri: &Uri) -> Option<Uri> {
     Uri::from_parts(parts).ok()
 }
 
-/// Some clients escape the colon of an action. A name with a colon is escaped in every link to it, and can only be read.
+/// Splits an action off at a percent-encoded colon, which some clients send. Applies only to POST: links also encode a
+/// colon that is part of a name, and those links are only read.
 fn escaped<'a>(method: &Method, segment: &'a str) -> Option<(&'a str, &'a str)> {
     if method != Method::POST {
         return None;
@@ -52,7 +55,7 @@ mod tests {
     }
 
     #[test]
-    fn an_action_has_a_place_whatever_the_method() {
+    fn rewrites_actions_for_every_method() {
         assert_eq!(at(Method::POST, "/v3/clusters/c/brokers/7:drain"), "/v3/clusters/c/brokers/7/~drain");
         assert_eq!(at(Method::GET, "/v3/clusters/c:elect?x=1"), "/v3/clusters/c/~elect?x=1");
         assert_eq!(
@@ -63,7 +66,7 @@ mod tests {
     }
 
     #[test]
-    fn names_with_a_colon_and_other_routes_stay_where_they_are() {
+    fn leaves_names_with_colons_and_other_routes_unchanged() {
         for (method, uri) in [
             (Method::GET, "/v3/clusters/c/transactions/a%3Aabort"),
             (Method::GET, "/v3/clusters/c/transactions/a:b"),

@@ -1,4 +1,4 @@
-//! The numbers of the broker that this daemon belongs to, under Kafka's names.
+//! Metrics of the local broker, under Kafka's names.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -20,7 +20,7 @@ use logbus_broker::runtime::partition::Traffic;
 use logbus_broker::runtime::request_times::RequestSpread;
 use logbus_wire::api::ApiKey;
 
-/// A broker's counters, its partitions, and what it knows of the cluster.
+/// A metrics source for a broker's counters, its partitions and its view of the cluster.
 pub struct BrokerMetrics {
     broker: Arc<Broker>,
     lately: Mutex<Lately>,
@@ -28,7 +28,7 @@ pub struct BrokerMetrics {
 }
 
 impl BrokerMetrics {
-    /// Those of a broker of this process.
+    /// Creates the metrics source for an in-process broker.
     pub fn new(broker: Arc<Broker>) -> BrokerMetrics {
         let elections = Elections::count(&broker.metadata);
         BrokerMetrics { broker, lately: Mutex::new(Lately::new()), elections }
@@ -100,7 +100,7 @@ fn traffic(counted: &MetricsSnapshot, page: &mut Page) {
     }
 }
 
-/// How long things took, and how much of the time there was nothing to do.
+/// Collects latencies and the idle ratio.
 fn times(broker: &Broker, times: Vec<(ApiKey, RequestSpread)>, lately: &Mutex<Lately>, page: &mut Page) {
     let mut syncs = Spread::default();
     for dir in broker.replicas.dirs().iter() {
@@ -112,7 +112,7 @@ fn times(broker: &Broker, times: Vec<(ApiKey, RequestSpread)>, lately: &Mutex<La
     let threads = Handle::current().metrics();
     let busy: Duration = (0..threads.num_workers()).map(|thread| threads.worker_total_busy_duration(thread)).sum();
     let mut controller: [Spread; 3] = Default::default();
-    // A broker without a controller of its own has none of these times.
+    // A broker that is not also a controller has none of these timings.
     if let Some(waits) = broker.controller.local().map(Controller::times) {
         for (spread, durations) in controller.iter_mut().zip([&waits.queue, &waits.decision, &waits.commit]) {
             spread.read(durations);
@@ -162,9 +162,9 @@ fn partitions(broker: &Broker, page: &mut Page) {
         let index = name.partition.to_string();
         let labels = [("topic", name.topic.as_str()), ("partition", index.as_str())];
         let mut readable = None;
-        // A log that was not wanted yet is opened soon, and told of then: a scrape does not wait for its recovery.
+        // Skip logs that have not been opened yet, so that a scrape does not wait for recovery. They are opened soon.
         if !partition.is_unopened() {
-            // Held for a few loads, never across the page: a scrape must not stand in the way of an append.
+            // Hold the lock only to read these values: a scrape must not block appends.
             let (size, start, end, recovery_point, segments) = {
                 let inner = partition.lock();
                 let (log, traffic) = (&inner.log, inner.traffic());

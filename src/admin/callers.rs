@@ -1,5 +1,5 @@
-//! What the daemon keeps for each who has logged in: a way into the cluster that has his rights, and looks that were taken with
-//! them. Nobody is told what another one saw.
+//! Per-caller state: a cluster client that acts as the caller's principal, and caches filled through that client. One
+//! caller never sees data that was fetched for another.
 
 use std::collections::HashMap;
 use std::net::IpAddr;
@@ -16,12 +16,12 @@ use logbus_broker::runtime::origin::{Face, Origin};
 use logbus_client::{ClientConfig, Cluster, InProcess};
 use logbus_model::address;
 
-/// Who has not asked for so long has left.
+/// Idle time after which a caller's state is dropped.
 const KEPT_FOR: Duration = Duration::from_secs(600);
-/// Callers that are remembered at most.
+/// Maximum number of cached callers.
 const MOST: usize = 1_000;
 
-/// Somebody's own.
+/// The state of one caller.
 #[derive(Clone)]
 struct Known {
     asker: Arc<Asker>,
@@ -32,26 +32,26 @@ struct Known {
     asked: Instant,
 }
 
-/// Those who have logged in lately, by name and address: rights may depend on either.
+/// Recently authenticated callers, keyed by principal and IP address, because ACLs may depend on either.
 pub(super) struct Callers {
     broker: Arc<Broker>,
-    /// The listener whose logins they have.
+    /// The listener that the callers authenticated against.
     listener: Arc<str>,
     known: Mutex<HashMap<(String, IpAddr), Known>>,
 }
 
-/// Names brokers by the listener that they reach each other by.
+/// Returns the name of the inter-broker listener, whose addresses the daemon uses for brokers.
 pub(super) fn listener_of(broker: &Broker) -> Arc<str> {
     broker.config.inter_broker_listener_name().into()
 }
 
-/// Where a broker finds itself in what it says of the cluster.
+/// Returns the address under which the broker appears in its own Metadata responses.
 pub(super) fn address_of(broker: &Broker, listener: &str) -> String {
     let own = broker.endpoint_of(broker.id.get(), listener);
     own.map(|(host, port, _)| address(&host, port)).unwrap_or_default()
 }
 
-/// A way into the cluster for somebody: every broker judges what he asks for.
+/// Creates a cluster client for a caller. Each broker authorizes its requests against the caller's principal.
 fn cluster_for(broker: &Arc<Broker>, asker: &Arc<Asker>) -> Cluster {
     let listener = listener_of(broker);
     let address = address_of(broker, &listener);
@@ -73,7 +73,8 @@ impl Callers {
         Callers { broker: Arc::clone(broker), listener: Arc::clone(listener), known: Mutex::default() }
     }
 
-    /// The daemon as somebody may use it. Who may see everything shares the daemon's own looks, which cost the cluster most.
+    /// Returns the daemon state for a caller. A caller with unrestricted access shares the daemon's own caches, which
+    /// are the most expensive to fill.
     pub(super) fn state_of(&self, own: &AdminState, asker: Asker) -> AdminState {
         let may_see_all = !self.broker.rights(&origin_of(&self.broker, &asker)).are_bounded();
         let known = self.known_as(own, asker);
@@ -96,7 +97,7 @@ impl Callers {
             let oldest = all.iter().min_by_key(|(_, known)| known.asked).map(|(name, _)| name.clone());
             oldest.map(|name| all.remove(&name));
         }
-        // HTTP shows a login with each request. What counts as one is that somebody comes.
+        // HTTP sends credentials with every request, so count only a new caller as a successful authentication.
         self.broker.logins.tally.count(&self.listener, Outcome::In);
         let asker = Arc::new(asker);
         let cluster = cluster_for(&self.broker, &asker);
@@ -113,7 +114,7 @@ impl Callers {
     }
 }
 
-/// Somebody as the broker's rules know him.
+/// Returns the request origin that the broker authorizes for a caller.
 pub(super) fn origin_of(broker: &Broker, asker: &Asker) -> Arc<Origin> {
     let (Asker { principal, peer }, listener) = (asker.clone(), listener_of(broker));
     Arc::new(Origin { principal, client_id: None, peer, listener, face: Face::Broker, is_own: false, api: None })

@@ -1,4 +1,4 @@
-//! Quotas of users, client ids and addresses.
+//! Quota endpoints for users, client ids and IP addresses.
 
 use axum::Json;
 use axum::extract::rejection::{JsonRejection, PathRejection, QueryRejection};
@@ -15,10 +15,10 @@ use super::resource::{Base, Collection, Place, Resource};
 use logbus_client::Topics;
 use logbus_ops::quotas::{self, EntityType, Filter, Part, Quotas};
 
-/// What stands for everybody who has no quota of the name's own.
+/// The name of the default entity, which applies to all that have no quota of their own.
 const DEFAULT: &str = "<default>";
 
-/// Whose quotas; all when nothing is said. `<default>` is the one of all who have none of their own.
+/// A quota entity filter. An omitted field matches any entity, and `<default>` matches the default entity.
 #[derive(Debug, Deserialize, IntoParams)]
 #[into_params(parameter_in = Query)]
 pub(super) struct QuotasQuery {
@@ -28,7 +28,7 @@ pub(super) struct QuotasQuery {
     ip: Option<String>,
 }
 
-/// What a quota counts by.
+/// The type of a quota entity.
 #[derive(Clone, Copy, Debug, Deserialize, Serialize, ToSchema)]
 #[serde(rename_all = "SCREAMING_SNAKE_CASE")]
 pub(super) enum QuotaEntityType {
@@ -37,20 +37,20 @@ pub(super) enum QuotaEntityType {
     Ip,
 }
 
-/// Quotas of one entity.
+/// The quotas of one entity.
 #[derive(Debug, Serialize, ToSchema)]
 pub(super) struct ClientQuotasData {
     cluster_id: String,
-    /// Whose they are: one name, or a user and a client id.
+    /// The entity: one component, or a user and a client id.
     entity: Vec<QuotaEntity>,
     quotas: Vec<QuotaData>,
 }
 
-/// A part of whose quotas they are.
+/// A component of a quota entity.
 #[derive(Clone, Debug, Deserialize, Serialize, ToSchema)]
 pub(super) struct QuotaEntity {
     entity_type: QuotaEntityType,
-    /// Null for all who have no quota of their own.
+    /// The entity name, or null for the default entity.
     #[serde(default)]
     entity_name: Option<String>,
 }
@@ -64,19 +64,19 @@ pub(super) struct QuotaData {
     value: f64,
 }
 
-/// Quotas to change, all or none.
+/// Quota changes to apply atomically.
 #[derive(Debug, Deserialize, ToSchema)]
 pub(super) struct AlterQuotasRequest {
-    /// Whose: one name, or a user and a client id.
+    /// The entity: one component, or a user and a client id.
     #[schema(min_items = 1, max_items = 2)]
     entity: Vec<QuotaEntity>,
     data: Vec<AlterQuota>,
-    /// Only ask whether they could be changed.
+    /// Whether to validate the changes without applying them.
     #[serde(default)]
     validate_only: bool,
 }
 
-/// A quota to change.
+/// A quota change.
 #[derive(Debug, Deserialize, ToSchema)]
 pub(super) struct AlterQuota {
     #[schema(min_length = 1)]
@@ -84,7 +84,7 @@ pub(super) struct AlterQuota {
     /// `SET` or `DELETE`.
     #[serde(default)]
     operation: AlterOperation,
-    /// `DELETE` needs none.
+    /// The new value. Not needed for `DELETE`.
     #[serde(default)]
     value: Option<f64>,
 }
@@ -125,29 +125,30 @@ impl AlterQuota {
         match (self.operation, self.value) {
             (AlterOperation::Delete, _) => Ok((self.name, None)),
             (AlterOperation::Set, Some(value)) => Ok((self.name, Some(value))),
-            (AlterOperation::Set, None) => bad("it has no value: give one, or DELETE it"),
+            (AlterOperation::Set, None) => bad("SET requires a value; use DELETE to remove the quota"),
             (AlterOperation::Append | AlterOperation::Subtract, _) => {
-                bad("a quota is a number, and can be SET or DELETEd")
+                bad("quotas support only the SET and DELETE operations")
             }
         }
     }
 }
 
-/// Refuses what is nobody. Which two go together is the cluster's to say.
+/// Rejects a malformed entity. The cluster decides which two types can be combined.
 fn check(entity: &[Part]) -> Answer<()> {
     match entity {
-        [] => Err(Problem::bad_request("say whose quotas: the entity is empty")),
+        [] => Err(Problem::bad_request("the entity is empty: specify a user, a client id or an IP address")),
         [one, other] if one.kind == other.kind => {
-            Err(Problem::bad_request(format!("the entity has two names of type {}", one.kind.name())))
+            Err(Problem::bad_request(format!("the entity has two components of type {}", one.kind.name())))
         }
         [_] | [_, _] => Ok(()),
-        more => {
-            Err(Problem::bad_request(format!("the entity has {} names: one, or a user and a client id", more.len())))
-        }
+        more => Err(Problem::bad_request(format!(
+            "the entity has {} components: specify one, or a user and a client id",
+            more.len()
+        ))),
     }
 }
 
-/// These quotas, with the link that finds them.
+/// Builds the resource for an entity's quotas, with a URL that filters for the entity.
 fn resource(cluster: &Place, cluster_id: &str, quotas: Quotas) -> Resource<ClientQuotasData> {
     let field = |kind| match kind {
         EntityType::User => "user",
@@ -165,7 +166,7 @@ fn resource(cluster: &Place, cluster_id: &str, quotas: Quotas) -> Resource<Clien
     Resource::found_at("KafkaClientQuotas", link, data)
 }
 
-/// Quotas, by whose they are.
+/// Lists client quotas by entity.
 #[utoipa::path(get, path = "/v3/clusters/{cluster_id}/client-quotas", tag = "Quotas", params(ClusterPath, QuotasQuery),
     responses((status = 200, body = Collection<ClientQuotasData>), (status = 400, body = ErrorBody),
         (status = 404, body = ErrorBody)))]
@@ -182,10 +183,10 @@ pub(super) async fn list_quotas(
     Ok(Json(Collection::new("KafkaClientQuotasList", &cluster.only("client-quotas"), list)))
 }
 
-/// Changes quotas of one entity; with `validate_only` says whether they could be.
+/// Alters the quotas of one entity. With `validate_only`, only validates the changes.
 #[utoipa::path(post, path = "/v3/clusters/{cluster_id}/client-quotas:alter", tag = "Quotas", params(ClusterPath),
     request_body = AlterQuotasRequest,
-    responses((status = 204, description = "They are changed, or could be."), (status = 400, body = ErrorBody),
+    responses((status = 204, description = "The quotas were altered, or the changes are valid."), (status = 400, body = ErrorBody),
         (status = 404, body = ErrorBody)))]
 pub(super) async fn alter_quotas(
     Caller(state): Caller,
@@ -218,7 +219,7 @@ mod tests {
     }
 
     #[test]
-    fn an_entity_is_one_name_or_two_of_different_types() {
+    fn an_entity_has_one_component_or_two_of_different_types() {
         let part = |kind| Part { kind, name: None };
         let (user, client) = (part(EntityType::User), part(EntityType::ClientId));
         assert!(check(std::slice::from_ref(&user)).is_ok() && check(&[user.clone(), client.clone()]).is_ok());
@@ -228,7 +229,7 @@ mod tests {
     }
 
     #[test]
-    fn searches_name_entities_or_their_default() {
+    fn filters_match_named_and_default_entities() {
         let query =
             QuotasQuery { user: Some("alice".into()), client_id: Some(DEFAULT.into()), ip: Some(String::new()) };
         let named = (EntityType::User, Filter::Named("alice".into()));

@@ -1,4 +1,4 @@
-//! `/v3/clusters` and the brokers below it.
+//! Cluster and broker endpoints under `/v3/clusters`.
 
 use axum::Json;
 use axum::extract::Path;
@@ -11,19 +11,19 @@ use super::resource::{Base, Collection, Place, Relationship, Resource};
 use super::{AdminState, Caller};
 use logbus_client::{Broker, Metadata, Topics};
 
-/// The cluster of a path.
+/// Path parameters of a cluster.
 #[derive(Debug, Deserialize, IntoParams)]
 #[into_params(parameter_in = Path)]
 pub(super) struct ClusterPath {
-    /// The cluster's id.
+    /// The cluster id.
     cluster_id: String,
 }
 
-/// The broker of a path.
+/// Path parameters of a broker.
 #[derive(Debug, Deserialize, IntoParams)]
 #[into_params(parameter_in = Path)]
 pub(super) struct BrokerPath {
-    /// The cluster's id.
+    /// The cluster id.
     pub cluster_id: String,
     /// The broker's `node.id`.
     pub broker_id: i32,
@@ -32,9 +32,9 @@ pub(super) struct BrokerPath {
 /// A cluster.
 #[derive(Debug, Serialize, ToSchema)]
 pub(super) struct ClusterData {
-    /// Its id.
+    /// The cluster id.
     cluster_id: String,
-    /// The broker that is its controller to clients; null while there is none.
+    /// The broker that is reported to clients as the controller, or null if there is none.
     controller: Option<Relationship>,
     acls: Relationship,
     brokers: Relationship,
@@ -46,17 +46,17 @@ pub(super) struct ClusterData {
 #[derive(Debug, Serialize, ToSchema)]
 pub(super) struct BrokerData {
     cluster_id: String,
-    /// `node.id`.
+    /// The broker's `node.id`.
     broker_id: i32,
-    /// The host it advertises.
+    /// The advertised host.
     host: String,
-    /// The port it advertises.
+    /// The advertised port.
     port: i32,
-    /// `broker.rack`.
+    /// The broker's `broker.rack`.
     rack: Option<String>,
 }
 
-/// What every request below a cluster begins with: its id checked against what the cluster says of itself.
+/// Fetches metadata and checks the cluster id in the path against it. Every handler below a cluster calls this first.
 pub(super) async fn enter(
     state: &AdminState,
     base: &Base,
@@ -66,7 +66,9 @@ pub(super) async fn enter(
     let metadata = state.cluster.metadata(topics).await?;
     let own = metadata.cluster_id.as_deref().unwrap_or_default();
     if own != cluster_id {
-        return Err(Problem::not_found(format!("Cluster {cluster_id} cannot be found; this is {own}.")));
+        return Err(Problem::not_found(format!(
+            "Cluster {cluster_id} cannot be found. This daemon belongs to cluster {own}."
+        )));
     }
     Ok((Place::cluster(base, cluster_id), metadata))
 }
@@ -86,7 +88,7 @@ fn cluster_resource(base: &Base, metadata: &Metadata) -> Resource<ClusterData> {
     Resource::new("KafkaCluster", &place, data)
 }
 
-/// The place of a broker.
+/// Returns the resource path of a broker.
 pub(super) fn broker_place(cluster: &Place, id: i32) -> Place {
     cluster.child("brokers", "broker", &id.to_string())
 }
@@ -102,7 +104,7 @@ fn broker_resource(cluster: &Place, cluster_id: &str, broker: &Broker) -> Resour
     Resource::new("KafkaBroker", &broker_place(cluster, broker.id), data)
 }
 
-/// The one cluster that this daemon belongs to.
+/// Lists clusters. The list holds only the cluster that this daemon belongs to.
 #[utoipa::path(get, path = "/v3/clusters", tag = "Cluster",
     responses((status = 200, body = Collection<ClusterData>), (status = 503, body = ErrorBody)))]
 pub(super) async fn list_clusters(Caller(state): Caller, base: Base) -> Answer<Json<Collection<ClusterData>>> {
@@ -110,7 +112,7 @@ pub(super) async fn list_clusters(Caller(state): Caller, base: Base) -> Answer<J
     Ok(Json(Collection::new("KafkaClusterList", &base.clusters(), vec![cluster_resource(&base, &metadata)])))
 }
 
-/// A cluster by its id.
+/// Returns a cluster.
 #[utoipa::path(get, path = "/v3/clusters/{cluster_id}", tag = "Cluster", params(ClusterPath),
     responses((status = 200, body = Resource<ClusterData>), (status = 404, body = ErrorBody)))]
 pub(super) async fn get_cluster(
@@ -123,7 +125,7 @@ pub(super) async fn get_cluster(
     Ok(Json(cluster_resource(&base, &metadata)))
 }
 
-/// The brokers that are registered and not fenced.
+/// Lists the registered brokers that are not fenced.
 #[utoipa::path(get, path = "/v3/clusters/{cluster_id}/brokers", tag = "Broker", params(ClusterPath),
     responses((status = 200, body = Collection<BrokerData>), (status = 404, body = ErrorBody)))]
 pub(super) async fn list_brokers(
@@ -137,7 +139,7 @@ pub(super) async fn list_brokers(
     Ok(Json(Collection::new("KafkaBrokerList", &place.only("brokers"), brokers)))
 }
 
-/// A broker by its id.
+/// Returns a broker.
 #[utoipa::path(get, path = "/v3/clusters/{cluster_id}/brokers/{broker_id}", tag = "Broker", params(BrokerPath),
     responses((status = 200, body = Resource<BrokerData>), (status = 404, body = ErrorBody)))]
 pub(super) async fn get_broker(
@@ -152,7 +154,7 @@ pub(super) async fn get_broker(
     Ok(Json(broker_resource(&place, &path.cluster_id, broker)))
 }
 
-/// For the other resources below a cluster.
+/// Returns the cluster id in a path.
 pub(super) fn own(cluster_id: &ClusterPath) -> &str {
     &cluster_id.cluster_id
 }

@@ -1,4 +1,4 @@
-//! What the metadata and its quorum look like from here, under Kafka's names.
+//! Metrics of the cluster metadata and the KRaft quorum as this node sees them, under Kafka's names.
 
 use std::sync::atomic::Ordering;
 
@@ -48,7 +48,7 @@ fn quorum(broker: &Broker, page: &mut Page) {
     let replicas = || status.voters.iter().chain(&status.observers);
     let Some(own) = replicas().find(|replica| replica.id == broker.id) else { return };
     page.add(&metrics::QUORUM_LOG_END, &[], own.log_end.get() as f64);
-    // Only the leader hears how far the others are.
+    // Only the leader knows the log end offsets of the other replicas.
     for replica in replicas().filter(|replica| leadership.active && replica.log_end.get() >= 0) {
         let lag = own.log_end.get().saturating_sub(replica.log_end.get()).max(0);
         page.add(&metrics::QUORUM_VOTER_LAG, &[("replica", &replica.id.to_string())], lag as f64);

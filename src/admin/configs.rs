@@ -1,4 +1,4 @@
-//! Settings of topics, of one broker, and of all brokers together: the same routes below each.
+//! Config endpoints for topics, single brokers and the cluster-wide broker default. All three have the same routes.
 
 use axum::Json;
 use axum::extract::Path;
@@ -15,31 +15,31 @@ use super::{AdminState, Caller};
 use logbus_client::Topics;
 use logbus_ops::configs::{self, Change, ConfigEntry, Source};
 
-/// The setting of a path.
+/// Path parameters of a config.
 #[derive(Debug, Deserialize, IntoParams)]
 #[into_params(parameter_in = Path)]
 pub(super) struct ConfigPath {
-    /// The setting's name.
+    /// The config name.
     name: String,
 }
 
-/// A setting.
+/// A config.
 #[derive(Debug, Serialize, ToSchema)]
 pub(super) struct ConfigData {
     name: String,
-    /// Null when it is unset or secret.
+    /// The value, or null if it is unset or sensitive.
     value: Option<String>,
-    /// Whether it is set nowhere and has the built-in value.
+    /// Whether the config has its built-in default value.
     is_default: bool,
     is_read_only: bool,
     is_sensitive: bool,
-    /// Where the value comes from, as Kafka names it.
+    /// The source of the value, by its Kafka name.
     source: &'static str,
-    /// Everywhere that the setting has a value, the one in force first.
+    /// Every source that sets the config, in order of precedence.
     synonyms: Vec<ConfigSynonym>,
 }
 
-/// A place where a setting has a value.
+/// The value of a config in one source.
 #[derive(Debug, Serialize, ToSchema)]
 pub(super) struct ConfigSynonym {
     name: String,
@@ -47,7 +47,7 @@ pub(super) struct ConfigSynonym {
     source: &'static str,
 }
 
-/// A setting of a topic.
+/// A topic config.
 #[derive(Debug, Serialize, ToSchema)]
 pub(super) struct TopicConfigData {
     cluster_id: String,
@@ -56,7 +56,7 @@ pub(super) struct TopicConfigData {
     config: ConfigData,
 }
 
-/// A setting of a broker.
+/// A broker config.
 #[derive(Debug, Serialize, ToSchema)]
 pub(super) struct BrokerConfigData {
     cluster_id: String,
@@ -65,7 +65,7 @@ pub(super) struct BrokerConfigData {
     config: ConfigData,
 }
 
-/// A setting that all brokers share.
+/// A cluster-wide default broker config.
 #[derive(Debug, Serialize, ToSchema)]
 pub(super) struct ClusterConfigData {
     cluster_id: String,
@@ -75,41 +75,41 @@ pub(super) struct ClusterConfigData {
     config: ConfigData,
 }
 
-/// A value for a setting.
+/// A new value for a config.
 #[derive(Debug, Deserialize, ToSchema)]
 pub(super) struct UpdateConfigRequest {
     value: String,
 }
 
-/// Settings to change together.
+/// Config changes to apply atomically.
 #[derive(Debug, Deserialize, ToSchema)]
 pub(super) struct AlterConfigsRequest {
     data: Vec<AlterConfig>,
-    /// Only ask whether they could be changed.
+    /// Whether to validate the changes without applying them.
     #[serde(default)]
     validate_only: bool,
 }
 
-/// A setting to change.
+/// A config change.
 #[derive(Debug, Deserialize, ToSchema)]
 pub(super) struct AlterConfig {
     #[schema(min_length = 1)]
     name: String,
-    /// What to do with it.
+    /// The operation to apply.
     #[serde(default)]
     operation: AlterOperation,
-    /// The new value; what to add to a list, or to take out of it. `DELETE` needs none.
+    /// The new value, or the items to append to or subtract from a list. Not needed for `DELETE`.
     #[serde(default)]
     value: Option<String>,
 }
 
-/// What to do with a setting.
+/// The operation of a config change.
 #[derive(Clone, Copy, Debug, Default, Deserialize, ToSchema)]
 #[serde(rename_all = "UPPERCASE")]
 pub(super) enum AlterOperation {
     #[default]
     Set,
-    /// It falls back to the next place that has a value.
+    /// Removes the override, so that the next source in order of precedence applies.
     Delete,
     Append,
     Subtract,
@@ -118,9 +118,11 @@ pub(super) enum AlterOperation {
 impl AlterConfig {
     fn into_change(self) -> Answer<(String, Change)> {
         if self.name.is_empty() {
-            return Err(Problem::bad_request("a setting has a name"));
+            return Err(Problem::bad_request("the config name is empty"));
         }
-        let missing = || Problem::bad_request(format!("{} has no value: give one, or DELETE it", self.name));
+        let missing = || {
+            Problem::bad_request(format!("{} has no value: specify one, or use DELETE to remove the config", self.name))
+        };
         let value = || self.value.clone().ok_or_else(missing);
         let change = match self.operation {
             AlterOperation::Set => Change::Set(value()?),
@@ -132,16 +134,16 @@ impl AlterConfig {
     }
 }
 
-/// What settings belong to.
+/// A resource that has configs.
 trait Owner {
-    /// One of its settings, as the API shows it.
+    /// The API representation of one of its configs.
     type Data;
-    /// The kind of one, to which the kind of the list adds `List`.
+    /// The `kind` of one config and of a list of them.
     const KIND: (&'static str, &'static str);
 
     fn cluster_id(&self) -> &str;
     fn resource(&self) -> configs::Resource;
-    /// The place of all its settings, or of one.
+    /// Returns the resource path of the named config, or of the list.
     fn place(&self, cluster: &Place, name: Option<&str>) -> Place;
     fn data(&self, config: ConfigData) -> Self::Data;
 }
@@ -230,13 +232,13 @@ impl From<ConfigEntry> for ConfigData {
     }
 }
 
-/// The settings as they are, and the cluster's place.
+/// Returns the cluster's resource path and the owner's current configs.
 async fn read<O: Owner>(state: &AdminState, base: &Base, owner: &O) -> Answer<(Place, Vec<ConfigEntry>)> {
     let (cluster, _) = enter(state, base, owner.cluster_id(), Topics::None).await?;
     let resource = owner.resource();
     let mut entries = Vec::new();
     for described in configs::describe(&state.cluster, std::slice::from_ref(&resource), true).await? {
-        let about = format!("cannot read the settings of {resource}");
+        let about = format!("cannot describe the configs of {resource}");
         entries.extend(described.result.map_err(|refusal| Problem::from(refusal.about(about)))?);
     }
     Ok((cluster, entries))
@@ -259,27 +261,27 @@ fn resource<O: Owner>(cluster: &Place, owner: &O, entry: ConfigEntry) -> Resourc
     Resource::new(O::KIND.0, &place, owner.data(entry.into()))
 }
 
-/// The routes below an owner: all settings, one of them, several changed together.
+/// Defines the config handlers of an owner: list, get, update, delete and batch alter.
 macro_rules! routes {
     (
         $owner:ident, $data:ident:
         $all:tt $list:ident; $one:tt $get:ident $set:ident $unset:ident; $many:tt $alter:ident
     ) => {
-        /// Every setting, with the value in force and where it comes from.
+        /// Lists all configs, with the effective value and source of each.
         #[utoipa::path(get, path = $all, tag = "Configs", params($owner),
             responses((status = 200, body = Collection<$data>), (status = 404, body = ErrorBody)))]
         pub(super) async fn $list(
             Caller(state): Caller,
             base: Base,
             path: Result<Path<$owner>, PathRejection>,
-        ) -> Answer<Json<Collection<$data>>> {
+        ) -> Result<Json<Collection<$data>>, Problem> {
             let Path(owner) = path?;
             let (cluster, entries) = read(&state, &base, &owner).await?;
             let list = entries.into_iter().map(|entry| resource(&cluster, &owner, entry)).collect();
             Ok(Json(Collection::new($owner::KIND.1, &owner.place(&cluster, None), list)))
         }
 
-        /// One setting.
+        /// Returns a config.
         #[utoipa::path(get, path = $one, tag = "Configs", params($owner, ConfigPath),
             responses((status = 200, body = Resource<$data>), (status = 404, body = ErrorBody)))]
         pub(super) async fn $get(
@@ -287,18 +289,18 @@ macro_rules! routes {
             base: Base,
             path: Result<Path<$owner>, PathRejection>,
             config: Result<Path<ConfigPath>, PathRejection>,
-        ) -> Answer<Json<Resource<$data>>> {
+        ) -> Result<Json<Resource<$data>>, Problem> {
             let (Path(owner), Path(ConfigPath { name })) = (path?, config?);
             let (cluster, entries) = read(&state, &base, &owner).await?;
-            let missing = || Problem::not_found(format!("{} has no setting {name}.", owner.resource()));
+            let missing = || Problem::not_found(format!("Config {name} cannot be found for {}.", owner.resource()));
             let entry = entries.into_iter().find(|entry| entry.name == name).ok_or_else(missing)?;
             Ok(Json(resource(&cluster, &owner, entry)))
         }
 
-        /// Gives a setting a value.
+        /// Sets a config.
         #[utoipa::path(put, path = $one, tag = "Configs", params($owner, ConfigPath),
             request_body = UpdateConfigRequest,
-            responses((status = 204, description = "It has the value."), (status = 400, body = ErrorBody),
+            responses((status = 204, description = "The config was set."), (status = 400, body = ErrorBody),
                 (status = 404, body = ErrorBody)))]
         pub(super) async fn $set(
             Caller(state): Caller,
@@ -306,37 +308,37 @@ macro_rules! routes {
             path: Result<Path<$owner>, PathRejection>,
             config: Result<Path<ConfigPath>, PathRejection>,
             body: Result<Json<UpdateConfigRequest>, JsonRejection>,
-        ) -> Answer<StatusCode> {
+        ) -> Result<StatusCode, Problem> {
             let (Path(owner), Path(config), Json(body)) = (path?, config?, body?);
             change(&state, &base, &owner, &[(config.name, Change::Set(body.value))], false).await
         }
 
-        /// Lets a setting fall back to the next place that has a value.
+        /// Deletes a config override, so that the next source in order of precedence applies.
         #[utoipa::path(delete, path = $one, tag = "Configs", params($owner, ConfigPath),
-            responses((status = 204, description = "It has no value here."), (status = 400, body = ErrorBody),
+            responses((status = 204, description = "The override was deleted."), (status = 400, body = ErrorBody),
                 (status = 404, body = ErrorBody)))]
         pub(super) async fn $unset(
             Caller(state): Caller,
             base: Base,
             path: Result<Path<$owner>, PathRejection>,
             config: Result<Path<ConfigPath>, PathRejection>,
-        ) -> Answer<StatusCode> {
+        ) -> Result<StatusCode, Problem> {
             let (Path(owner), Path(config)) = (path?, config?);
             change(&state, &base, &owner, &[(config.name, Change::Unset)], false).await
         }
 
-        /// Changes several settings, all or none; with `validate_only` says whether they could be.
+        /// Alters several configs atomically. With `validate_only`, only validates the changes.
         #[utoipa::path(post, path = $many, tag = "Configs", params($owner), request_body = AlterConfigsRequest,
-            responses((status = 204, description = "They are changed, or could be."), (status = 400, body = ErrorBody),
+            responses((status = 204, description = "The configs were altered, or the changes are valid."), (status = 400, body = ErrorBody),
                 (status = 404, body = ErrorBody)))]
         pub(super) async fn $alter(
             Caller(state): Caller,
             base: Base,
             path: Result<Path<$owner>, PathRejection>,
             body: Result<Json<AlterConfigsRequest>, JsonRejection>,
-        ) -> Answer<StatusCode> {
+        ) -> Result<StatusCode, Problem> {
             let (Path(owner), Json(body)) = (path?, body?);
-            let changes = body.data.into_iter().map(AlterConfig::into_change).collect::<Answer<Vec<_>>>()?;
+            let changes = body.data.into_iter().map(AlterConfig::into_change).collect::<Result<Vec<_>, Problem>>()?;
             change(&state, &base, &owner, &changes, body.validate_only).await
         }
     };

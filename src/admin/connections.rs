@@ -64,7 +64,7 @@ impl Connections {
     }
 }
 
-/// The place of one connection under the cap; dropping it frees the place.
+/// One connection's share of the cap, released on drop.
 pub(super) struct Slot {
     connections: Arc<Connections>,
     position: Mutex<u64>,

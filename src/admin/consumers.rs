@@ -1,4 +1,4 @@
-//! The members of a consumer group, and the partitions that each has.
+//! Endpoints for the members of a consumer group and their assignments.
 
 use axum::Json;
 use axum::extract::Path;
@@ -14,11 +14,11 @@ use super::topics::partition_place;
 use logbus_client::At;
 use logbus_ops::groups::{DescribedGroup, Member};
 
-/// The member of a path.
+/// Path parameters of a group member.
 #[derive(Debug, Deserialize, IntoParams)]
 #[into_params(parameter_in = Path)]
 pub(super) struct ConsumerPath {
-    /// The id that the coordinator gave it.
+    /// The member id assigned by the coordinator.
     consumer_id: String,
 }
 
@@ -28,13 +28,13 @@ pub(super) struct ConsumerData {
     cluster_id: String,
     consumer_group_id: String,
     consumer_id: String,
-    /// `group.instance.id`.
+    /// The member's `group.instance.id`.
     instance_id: Option<String>,
     client_id: String,
     assignments: Relationship,
 }
 
-/// A partition that a member has.
+/// A partition assigned to a member.
 #[derive(Debug, Serialize, ToSchema)]
 pub(super) struct ConsumerAssignmentData {
     cluster_id: String,
@@ -84,7 +84,7 @@ fn member<'a>(group: &'a DescribedGroup, id: &str) -> Answer<&'a Member> {
     group.members.iter().find(|member| member.id == id).ok_or_else(missing)
 }
 
-/// The members of a group.
+/// Lists the members of a group.
 #[utoipa::path(get, path = "/v3/clusters/{cluster_id}/consumer-groups/{consumer_group_id}/consumers",
     tag = "Consumer Group", params(GroupPath),
     responses((status = 200, body = Collection<ConsumerData>), (status = 404, body = ErrorBody)))]
@@ -100,7 +100,7 @@ pub(super) async fn list_consumers(
     Ok(Json(Collection::new("KafkaConsumerList", &place, list)))
 }
 
-/// A member of a group.
+/// Returns a member of a group.
 #[utoipa::path(get, path = "/v3/clusters/{cluster_id}/consumer-groups/{consumer_group_id}/consumers/{consumer_id}",
     tag = "Consumer Group", params(GroupPath, ConsumerPath),
     responses((status = 200, body = Resource<ConsumerData>), (status = 404, body = ErrorBody)))]
@@ -115,7 +115,7 @@ pub(super) async fn get_consumer(
     Ok(Json(consumer(&cluster, &path, member(&group, &consumer_id)?)))
 }
 
-/// The partitions that a member has.
+/// Lists the partitions assigned to a member.
 #[utoipa::path(get,
     path = "/v3/clusters/{cluster_id}/consumer-groups/{consumer_group_id}/consumers/{consumer_id}/assignments",
     tag = "Consumer Group", params(GroupPath, ConsumerPath),
@@ -134,7 +134,7 @@ pub(super) async fn list_assignments(
     Ok(Json(Collection::new("KafkaConsumerAssignmentList", &place, list)))
 }
 
-/// A partition that a member has.
+/// Returns a partition assignment of a member.
 #[utoipa::path(get, path = "/v3/clusters/{cluster_id}/consumer-groups/{consumer_group_id}/consumers/{consumer_id}\
         /assignments/{topic_name}/partitions/{partition_id}",
     tag = "Consumer Group", params(GroupPath, ConsumerPath, PartitionOfGroup),
@@ -150,7 +150,7 @@ pub(super) async fn get_assignment(
     let (cluster, group) = group_of(&state, &base, &path).await?;
     let member = member(&group, &consumer_id)?;
     let (topic, partition) = (wanted.topic_name, wanted.partition_id);
-    let missing = || Problem::not_found(format!("Consumer {consumer_id} does not have {topic}-{partition}."));
+    let missing = || Problem::not_found(format!("{topic}-{partition} is not assigned to consumer {consumer_id}."));
     let at = member.assignment.iter().find(|at| at.0 == topic && at.1 == partition).ok_or_else(missing)?;
     Ok(Json(assignment(&cluster, &path, member, at)))
 }

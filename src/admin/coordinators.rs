@@ -1,4 +1,4 @@
-//! What is done here beside serving records: groups and transactions that are coordinated, and logs that are compacted.
+//! Metrics of the group coordinator, the transaction coordinator and the log cleaner.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::Ordering;
@@ -9,7 +9,7 @@ use logbus_broker::Broker;
 use logbus_broker::runtime::durations::Spread;
 
 pub(super) fn collect(broker: &Broker, page: &mut Page) {
-    // While a shard is being loaded a count would be too low: then there is none.
+    // While a shard is loading the counts would be too low, so they are omitted.
     if let Ok(groups) = broker.groups.list() {
         for (state, n) in counted(groups.iter().map(|group| group.state.name())) {
             page.add(&metrics::GROUPS_BY_STATE, &[("protocol", "classic"), ("state", state)], n);

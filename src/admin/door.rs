@@ -1,5 +1,5 @@
-//! Who asks: found out by what a request shows, with the users, tokens and certificates of a Kafka listener. From then on it is
-//! decided like a request of that user to that listener.
+//! Authentication of HTTP requests, using the users, tokens and certificates of a Kafka listener. An authenticated
+//! request is authorized like a request from the same principal to that listener.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -25,27 +25,27 @@ use logbus_model::SuggestedCommand;
 use logbus_model::acl::{Operation, ResourceType};
 use logbus_model::{Principal, TimestampMs, base64_decode};
 
-/// Passwords that are checked at the same time: each takes a core for milliseconds.
+/// Maximum number of concurrent password checks. Each occupies a core for milliseconds.
 const GUESSES: usize = 2;
-/// What is said of a login that failed: why stands in the broker's log.
-const REFUSED: &str = "the login is refused";
+/// The message that a client gets when authentication fails. The reason goes only to the broker's log.
+const REFUSED: &str = "authentication failed";
 
-/// Whom the daemon lets in.
+/// The access control mode of the daemon.
 #[derive(Default)]
 pub(super) enum Door {
-    /// Whoever reaches it. He speaks for the broker itself.
+    /// No access control: every request runs with the broker's own permissions.
     #[default]
     Open,
-    /// Those who say who they are.
+    /// Every request runs as its caller's principal.
     Guarded(Guard),
 }
 
-/// What finds out who somebody is.
+/// Determines the principal of each request.
 pub(super) struct Guard {
     broker: Arc<Broker>,
-    /// The listener whose logins count.
+    /// The listener whose authentication config applies.
     listener: Arc<str>,
-    /// Whether nobody is asked, and all are `User:ANONYMOUS`.
+    /// Whether authentication is off, so that every caller is `User:ANONYMOUS`.
     takes_everybody: bool,
     passwords: Arc<Passwords>,
     guesses: Semaphore,
@@ -53,7 +53,7 @@ pub(super) struct Guard {
 }
 
 impl Door {
-    /// Creates it from a broker's config. Only a daemon with neither authentication nor an authorizer is open.
+    /// Derives the mode from a broker's config. Only a daemon with neither authentication nor an authorizer is open.
     pub(super) fn of(broker: &Arc<Broker>) -> Door {
         let config = &broker.config;
         let Some(door) = config.admin_door() else { return Door::Open };
@@ -78,14 +78,14 @@ impl Door {
     }
 }
 
-/// The TLS of the daemon's own listener.
+/// The TLS config of the admin listener.
 pub(super) struct ListenerKeys {
     broker: Arc<Broker>,
     listener: Arc<str>,
 }
 
 impl ListenerKeys {
-    /// Those of a broker's settings; nothing where the daemon speaks plain HTTP.
+    /// Returns the TLS config of a broker's admin listener, or `None` if the daemon serves plain HTTP.
     pub(super) fn of(broker: &Arc<Broker>) -> Option<Arc<dyn Keys>> {
         let door = broker.config.admin_door()?;
         let is_secured = matches!(door.protocol, SecurityProtocol::Ssl | SecurityProtocol::SaslSsl);
@@ -105,7 +105,7 @@ impl Keys for ListenerKeys {
     }
 }
 
-/// The daemon as whoever asks may use it.
+/// An extractor for the daemon state, scoped to the caller's permissions.
 #[derive(Clone)]
 pub(super) struct Caller(pub(super) AdminState);
 
@@ -113,26 +113,34 @@ impl<S: Sync> FromRequestParts<S> for Caller {
     type Rejection = Problem;
 
     async fn from_request_parts(parts: &mut Parts, _: &S) -> Result<Caller, Problem> {
-        // Every route behind the door has it: what is missing here must not become the broker's own rights.
-        let missing = || Problem::new(StatusCode::INTERNAL_SERVER_ERROR, 50002, "nobody found out who asks");
+        // `authenticate` sets this for every protected route. If it is missing, never fall back to the broker's own
+        // permissions.
+        let missing = || {
+            Problem::new(StatusCode::INTERNAL_SERVER_ERROR, 50002, "internal error: the request was not authenticated")
+        };
         parts.extensions.get::<Caller>().cloned().ok_or_else(missing)
     }
 }
 
-/// What tells nothing of the cluster, and what probes ask who have no login.
+/// Returns whether a path needs no authentication: static content that reveals nothing about the cluster, and health
+/// probes.
 fn is_for_everybody(path: &str) -> bool {
     matches!(path, "/healthz" | "/readyz" | "/openapi.json" | "/" | "/web/page.js" | "/web/page.css")
 }
 
-/// Lets a request pass with who asks.
+/// Authenticates a request and attaches its [`Caller`].
 pub(super) async fn admit(State(state): State<AdminState>, mut request: Request, next: Next) -> Response {
     let caller = match &*state.door {
         Door::Open => state.clone(),
         Door::Guarded(_) if is_for_everybody(request.uri().path()) => return next.run(request).await,
         Door::Guarded(guard) => {
             let Some(ConnectInfo(reached)) = request.extensions().get::<ConnectInfo<Reached>>().cloned() else {
-                return Problem::new(StatusCode::INTERNAL_SERVER_ERROR, 50002, "nobody knows where this comes from")
-                    .into_response();
+                return Problem::new(
+                    StatusCode::INTERNAL_SERVER_ERROR,
+                    50002,
+                    "internal error: the client address is unknown",
+                )
+                .into_response();
             };
             if guard.bypasses_acls(&reached, request.uri().path()) {
                 request.extensions_mut().insert(Caller(state.clone()));
@@ -156,10 +164,10 @@ pub(super) async fn admit(State(state): State<AdminState>, mut request: Request,
     response
 }
 
-/// Who somebody is.
+/// An authenticated principal.
 struct Login {
     principal: Principal,
-    /// When what he has shown ends.
+    /// Expiry time of the credentials.
     ends: Option<TimestampMs>,
 }
 
@@ -169,7 +177,7 @@ impl From<Principal> for Login {
     }
 }
 
-/// What an `Authorization` header shows.
+/// The credentials in an `Authorization` header.
 #[derive(Debug, PartialEq, Eq)]
 enum Shown {
     Password { user: String, password: String },
@@ -191,20 +199,20 @@ impl Shown {
 }
 
 impl Guard {
-    /// Returns whether a request runs with the broker's own permissions. That takes a daemon on loopback without authentication,
-    /// and either a scrape or `logbus.admin.allow.everyone`.
+    /// Returns whether a request runs with the broker's own permissions. This requires a daemon on loopback without
+    /// authentication, and either a metrics scrape or `logbus.admin.allow.everyone`.
     fn bypasses_acls(&self, reached: &Reached, path: &str) -> bool {
         self.takes_everybody
             && reached.is_on_loopback
             && (path == "/metrics" || self.broker.config.admin_allow_everyone())
     }
 
-    /// Refuses a caller who may not describe a resource.
+    /// Checks that the caller is authorized to describe a resource.
     pub(super) fn authorize_describe(&self, asker: &Asker, kind: ResourceType, name: &str) -> Answer<()> {
         if self.broker.rights(&origin_of(&self.broker, asker)).grant(Operation::Describe, kind, name) {
             return Ok(());
         }
-        // Without the name, which the caller may not know.
+        // Omit the resource name, which the caller may not be allowed to know.
         let message = format!("{} is not authorized to describe everything that this request covers", asker.principal);
         Err(Problem::new(StatusCode::FORBIDDEN, 40301, message))
     }
@@ -224,7 +232,7 @@ impl Guard {
                     let owner = self.owner(certificate);
                     owner.map(Login::from).map_err(|why| self.refuse(&why, None, "TLS", reached, headers))
                 }
-                None => Err(self.challenge("nobody has logged in", rules.as_deref(), headers)),
+                None => Err(self.challenge("authentication required", rules.as_deref(), headers)),
             };
         };
         let (mechanism, user, checked) = match (Shown::read(header), &rules) {
@@ -233,13 +241,15 @@ impl Guard {
                 ("Basic", checked.is_err().then_some(user), checked.map(Login::from))
             }
             (Some(Shown::Token(token)), Some(rules)) => ("Bearer", None, check_token(rules, &token)),
-            (Some(_), None) => ("HTTP", None, Err("this listener knows its clients by their certificates".to_owned())),
-            (None, _) => ("HTTP", None, Err("its Authorization is neither Basic nor Bearer".to_owned())),
+            (Some(_), None) => ("HTTP", None, Err("the listener accepts only client certificates".to_owned())),
+            (None, _) => {
+                ("HTTP", None, Err("the Authorization header has no valid Basic or Bearer credentials".to_owned()))
+            }
         };
         match checked {
             Ok(login) => Ok(login),
             Err(why) => {
-                // Guessing is to take time.
+                // Slow down password guessing.
                 if let Some(rules) = &rules {
                     tokio::time::sleep(rules.refusal_delay).await;
                 }
@@ -248,7 +258,7 @@ impl Guard {
         }
     }
 
-    /// Refuses who may not do something to the cluster.
+    /// Checks that the caller is authorized for an operation on the cluster resource.
     pub(super) fn check_right(&self, asker: &Asker, operation: Operation) -> Answer<()> {
         let rights = self.broker.rights(&origin_of(&self.broker, asker));
         if rights.allow_cluster(operation) {
@@ -256,15 +266,19 @@ impl Guard {
         }
         let (who, word) = (&asker.principal, operation.word().to_lowercase());
         let text = format!(
-            "{who} may not {word} the cluster: `{}` allows it",
+            "{who} is not authorized to {word} the cluster; to grant access, run `{}`",
             SuggestedCommand::new("acls add --cluster").option("--allow", who).option("--operation", &word)
         );
         Err(Problem::new(StatusCode::FORBIDDEN, 40301, text))
     }
 
-    /// Whose certificate it is.
+    /// Maps a client certificate to its principal.
     fn owner(&self, certificate: &[u8]) -> Result<Principal, String> {
-        let tls = self.broker.peers.tls_of(&self.listener).ok_or("there are no rules for certificates")?;
+        let tls = self
+            .broker
+            .peers
+            .tls_of(&self.listener)
+            .ok_or("the listener has no TLS config to map certificates to principals")?;
         tls.load().owner(certificate).map_err(|error| error.to_string())
     }
 
@@ -276,7 +290,8 @@ impl Guard {
         let _turn = self.guesses.acquire().await;
         let (broker, rules, passwords) = (Arc::clone(&self.broker), Arc::clone(rules), Arc::clone(&self.passwords));
         let check = move || passwords.check(&broker, &rules, &user, &password);
-        let checked = tokio::task::spawn_blocking(check).await.map_err(|_| "it could not be checked".to_owned())?;
+        let checked =
+            tokio::task::spawn_blocking(check).await.map_err(|_| "the password could not be verified".to_owned())?;
         checked.map(|()| principal).map_err(str::to_owned)
     }
 
@@ -294,15 +309,15 @@ impl Guard {
         self.challenge(REFUSED, self.rules().as_deref(), headers)
     }
 
-    /// Says that somebody has to log in, and how.
+    /// Builds a response that tells the client how to authenticate.
     fn challenge(&self, what: &str, rules: Option<&Rules>, headers: &HeaderMap) -> Response {
         let ways = rules.map(|rules| challenges(rules, headers)).unwrap_or_default();
         if ways.is_empty() {
-            // HTTP has no word that asks for a certificate.
-            let text = format!("{what}: this daemon knows its clients by the certificate that they show");
+            // HTTP has no challenge scheme for client certificates.
+            let text = format!("{what}: the admin daemon requires a client certificate");
             return Problem::new(StatusCode::FORBIDDEN, 403, text).into_response();
         }
-        let text = format!("{what}: this daemon takes the logins of the listener {}", self.listener);
+        let text = format!("{what}: the admin daemon accepts the credentials of listener {}", self.listener);
         let mut response = Problem::new(StatusCode::UNAUTHORIZED, 401, text).into_response();
         for way in ways {
             response.headers_mut().append(WWW_AUTHENTICATE, HeaderValue::from_static(way));
@@ -311,8 +326,10 @@ impl Guard {
     }
 }
 
-/// The schemes of a listener's mechanisms (RFC 7235). A browser that hears of `Basic` asks for a password itself, where the page
-/// at `/`, which says that it asks, has a form for that.
+/// Returns the challenges for a listener's SASL mechanisms (RFC 7235).
+///
+/// A `Basic` challenge makes a browser show its own password prompt. The web UI has a login form instead, so requests
+/// with `X-Requested-With` get a `Form` challenge.
 fn challenges(rules: &Rules, headers: &HeaderMap) -> Vec<&'static str> {
     let has = |is_one: fn(&Way) -> bool| rules.mechanisms.iter().any(|mechanism| is_one(&mechanism.way));
     let has_passwords = has(|way| matches!(way, Way::Plain(_) | Way::Scram(_)));
@@ -331,17 +348,17 @@ fn check_token(rules: &Rules, token: &str) -> Result<Login, String> {
         Way::Bearer(bearer) => Some(bearer),
         Way::Plain(_) | Way::Scram(_) => None,
     });
-    let bearer = bearer.ok_or("sasl.enabled.mechanisms has no OAUTHBEARER")?;
+    let bearer = bearer.ok_or("OAUTHBEARER is not in sasl.enabled.mechanisms")?;
     let proved = bearer.judge(token, TimestampMs::now()).map_err(|refusal| refusal.why)?;
     let principal = Principal { kind: "User".to_owned(), name: proved.name };
     Ok(Login { principal, ends: Some(proved.ends) })
 }
 
-/// Checks, before the start, who could use an admin daemon that does not authenticate, and logs a warning where that is
-/// accepted.
+/// Checks at startup who could use an admin daemon that does not authenticate, and logs a warning if that exposure is
+/// allowed.
 ///
 /// # Errors
-/// The problem and a hint, if the daemon would open a secured broker to other machines.
+/// Returns the problem and a hint if the daemon would expose a secured broker to other machines.
 pub async fn check_openness(config: &BrokerConfig) -> Result<(), (String, String)> {
     let Some((host, port)) = config.admin_listener() else { return Ok(()) };
     if config.admin_asks_for_logins() {
@@ -373,14 +390,14 @@ pub async fn check_openness(config: &BrokerConfig) -> Result<(), (String, String
     Ok(())
 }
 
-/// Whether an address is only for this machine.
+/// Returns whether a host resolves only to loopback addresses.
 async fn is_here(host: &str, port: u16) -> bool {
     if host.is_empty() {
         return false;
     }
     match tokio::net::lookup_host((host, port)).await {
         Ok(mut found) => found.all(|at| at.ip().to_canonical().is_loopback()),
-        // That it cannot be listened on is said later.
+        // Binding the listener reports this error later.
         Err(_) => true,
     }
 }
@@ -390,7 +407,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn passwords_and_tokens_are_found_in_the_header() {
+    fn parses_basic_and_bearer_credentials() {
         let read = |text: &str| Shown::read(&HeaderValue::from_str(text).unwrap());
         let password = |user: &str, password: &str| Shown::Password { user: user.into(), password: password.into() };
         assert_eq!(read("Basic YWxpY2U6YTpi"), Some(password("alice", "a:b")));
@@ -402,7 +419,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn only_a_secured_broker_refuses_an_unauthenticated_daemon_that_other_machines_reach() {
+    async fn rejects_remote_unauthenticated_daemon_only_on_secured_broker() {
         let refused = async |text: &str| {
             let properties = logbus_model::Properties::parse_str(text);
             check_openness(&BrokerConfig::from_properties(&properties).unwrap().0).await.err()

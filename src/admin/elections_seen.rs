@@ -1,4 +1,4 @@
-//! Changes of leaders, as the metadata log tells them to every node.
+//! Counts partition leader changes from the metadata log, which every node replays.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -7,16 +7,16 @@ use logbus_broker::runtime::metadata::MetadataCache;
 use logbus_model::BrokerId;
 use logbus_state::metadata::{MetadataUpdate, PartitionImage};
 
-/// How many there were since the daemon started.
+/// Leader elections since the daemon started.
 #[derive(Debug, Default)]
 pub(super) struct Elections {
     pub(super) all: AtomicU64,
-    /// Those that gave up records.
+    /// Unclean elections, which may lose records.
     pub(super) unclean: AtomicU64,
 }
 
 impl Elections {
-    /// Counts them from now on, for as long as somebody reads.
+    /// Starts counting elections, until the returned counts are dropped.
     pub(super) fn count(metadata: &MetadataCache) -> Arc<Elections> {
         let counted = Arc::new(Elections::default());
         let reader = Arc::downgrade(&counted);

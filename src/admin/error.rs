@@ -1,5 +1,5 @@
-//! Refusals and faults as HTTP: a status, and a body of `error_code` and `message`. The five-digit codes are those of
-//! Confluent's REST API, where the first three digits are the status.
+//! HTTP error responses: a status, and a body with `error_code` and `message`. The five-digit codes are those of
+//! Confluent's REST API, whose first three digits are the status.
 
 use axum::Json;
 use axum::extract::rejection::{JsonRejection, PathRejection, QueryRejection};
@@ -15,50 +15,50 @@ use logbus_ops::OpsError;
 /// The result of a handler.
 pub(super) type Answer<T> = Result<T, Problem>;
 
-/// A request that was not done, and why.
+/// An HTTP error response.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Problem {
     status: StatusCode,
     body: ErrorBody,
 }
 
-/// The body of an answer that is not a success.
+/// The body of an error response.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, ToSchema)]
 #[schema(as = Error)]
 pub(super) struct ErrorBody {
-    /// The status, with two more digits where the kind is known.
+    /// The HTTP status, followed by two more digits if the cause is known.
     error_code: i32,
-    /// What happened, in one line.
+    /// A one-line description of the error.
     message: String,
 }
 
 impl Problem {
-    /// With a status and a code.
+    /// Creates an error with an HTTP status and an error code.
     pub fn new(status: StatusCode, error_code: i32, message: impl Into<String>) -> Problem {
         Problem { status, body: ErrorBody { error_code, message: message.into() } }
     }
 
-    /// Something of the path that is not there.
+    /// Creates a 404 error.
     pub(super) fn not_found(message: impl Into<String>) -> Problem {
         Problem::new(StatusCode::NOT_FOUND, 404, message)
     }
 
-    /// A request that makes no sense.
+    /// Creates a 400 error.
     pub(super) fn bad_request(message: impl Into<String>) -> Problem {
         Problem::new(StatusCode::BAD_REQUEST, 400, message)
     }
 
-    /// The body of the answer.
+    /// Returns the response body.
     pub(super) fn into_body(self) -> ErrorBody {
         self.body
     }
 
-    /// What happened, without the status.
+    /// Returns the error message.
     pub(super) fn into_message(self) -> String {
         self.body.message
     }
 
-    /// The HTTP status.
+    /// Returns the HTTP status.
     pub fn status(&self) -> StatusCode {
         self.status
     }
@@ -73,10 +73,10 @@ impl IntoResponse for Problem {
 impl From<JsonRejection> for Problem {
     fn from(rejection: JsonRejection) -> Problem {
         let status = rejection.status();
-        // 422 is the framework's word for "valid JSON of the wrong shape"; the API says 400 to both.
+        // axum returns 422 for valid JSON of the wrong shape. This API returns 400, as for invalid JSON.
         let status = if status == StatusCode::UNPROCESSABLE_ENTITY { StatusCode::BAD_REQUEST } else { status };
         let text = if status == StatusCode::PAYLOAD_TOO_LARGE {
-            format!("the body is larger than {} bytes: send it in parts", super::BODY_LIMIT)
+            format!("the request body is larger than {} bytes: split it into several requests", super::BODY_LIMIT)
         } else {
             rejection.body_text()
         };
@@ -104,7 +104,7 @@ impl From<ClientError> for Problem {
                 let (status, error_code) = of_code(code);
                 Problem::new(status, error_code, message)
             }
-            // The cluster has no such thing: to ask again does not help.
+            // The cluster does not support the request, so a retry cannot help.
             ClientError::Unsupported { .. } => Problem::new(StatusCode::BAD_REQUEST, 40002, message),
             ClientError::TimedOut { .. } => Problem::new(StatusCode::GATEWAY_TIMEOUT, 50401, message),
             e if e.is_unreachable() => Problem::new(StatusCode::SERVICE_UNAVAILABLE, 50301, message),
@@ -128,7 +128,7 @@ impl From<OpsError> for Problem {
     }
 }
 
-/// Where a code of the Kafka protocol goes.
+/// Maps a Kafka error code to an HTTP status and a REST error code.
 fn of_code(code: ErrorCode) -> (StatusCode, i32) {
     match code {
         ErrorCode::UnknownTopicOrPartition | ErrorCode::UnknownTopicId => (StatusCode::NOT_FOUND, 40403),
@@ -190,14 +190,14 @@ mod tests {
     }
 
     #[test]
-    fn what_is_not_there_is_404_and_what_exists_already_is_400() {
+    fn missing_topic_is_404_and_existing_topic_is_400() {
         assert_eq!(problem(ErrorCode::UnknownTopicOrPartition).status(), StatusCode::NOT_FOUND);
         assert_eq!(problem(ErrorCode::UnknownTopicOrPartition).body.error_code, 40403);
         assert_eq!(problem(ErrorCode::TopicAlreadyExists).status(), StatusCode::BAD_REQUEST);
     }
 
     #[test]
-    fn the_document_has_what_becomes_of_every_code_of_the_protocol() {
+    fn every_kafka_error_maps_to_a_documented_code() {
         for &code in ErrorCode::ALL {
             let p = problem(code);
             let known = refusals::ALL.iter().find(|refusal| refusal.status == p.status().as_u16());
@@ -206,9 +206,9 @@ mod tests {
     }
 
     #[test]
-    fn the_code_begins_with_the_status() {
+    fn error_codes_start_with_their_status() {
         for refusal in refusals::ALL {
-            // 50003 is Confluent's word for what may be tried again, whatever the status.
+            // Confluent uses 50003 for every retriable error, whatever the status.
             for &code in refusal.codes.iter().filter(|code| **code != 50003) {
                 let first_digits = if code >= 10_000 { code / 100 } else { code };
                 assert_eq!(first_digits, i32::from(refusal.status));

@@ -1,5 +1,5 @@
-//! Who did not answer for what an answer says, as a `Warning` header of it (RFC 7234): lists come all the same, and nobody
-//! takes them for the whole truth.
+//! Lists the nodes that did not respond in `Warning` headers (RFC 7234), so that clients can tell that a result may be
+//! incomplete.
 
 use std::time::{Duration, Instant};
 
@@ -12,15 +12,15 @@ use tokio::sync::Mutex;
 use super::{AdminState, Caller};
 use logbus_ops::evidence::Evidence;
 
-/// Who asks again and again is told by the same look.
+/// How long a result is cached for repeated requests.
 const LIVES: Duration = Duration::from_secs(1);
 
-/// The last look.
+/// The most recent result.
 #[derive(Default)]
 pub(super) struct Recent(Mutex<Option<(Instant, Vec<String>)>>);
 
 impl Recent {
-    /// Who is missing, in words.
+    /// Returns a description of each node that did not respond.
     pub(super) async fn missing(&self, state: &AdminState) -> Vec<String> {
         let mut last = self.0.lock().await;
         if let Some((_, missing)) = last.as_ref().filter(|(taken, _)| taken.elapsed() < LIVES) {
@@ -34,7 +34,7 @@ impl Recent {
     }
 }
 
-/// Adds the header to what only looks.
+/// Adds the `Warning` headers to responses to GET requests.
 pub(super) async fn warn(Caller(state): Caller, request: Request, next: Next) -> Response {
     if request.method() != Method::GET {
         return next.run(request).await;

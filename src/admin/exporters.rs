@@ -1,7 +1,7 @@
-//! The same figures under the names of exporters that people run beside Kafka, so that boards made for these show data. Each
-//! partition is told by its leader, each group by its coordinator: a sum over all nodes is that of the cluster.
+//! Metrics under the names of popular Kafka exporters, so that dashboards built for them work. Each partition is
+//! reported by its leader and each group by its coordinator, so a sum over all nodes gives the cluster total.
 
-use super::page::{Page, metrics};
+use super::page::{Kind, Metric, Page, metrics};
 use logbus_model::{BrokerId, TopicPartition};
 use logbus_ops::lag::TopicLag;
 use logbus_state::metadata::{MetadataImage, PartitionImage};
@@ -10,46 +10,46 @@ const KAFKA_EXPORTER: &str = "kafka_exporter";
 pub(super) const KMINION: &str = "kminion";
 
 metrics! {
-    BROKERS Gauge "kafka_brokers" "Brokers of the cluster.";
-    TOPIC_PARTITIONS Gauge "kafka_topic_partitions" "Partitions of a topic.";
-    CURRENT_OFFSET Gauge "kafka_topic_partition_current_offset" "Offset after the last record that readers see.";
-    OLDEST_OFFSET Gauge "kafka_topic_partition_oldest_offset" "First offset of a partition.";
-    LEADER Gauge "kafka_topic_partition_leader" "The leader's id.";
-    LEADER_IS_PREFERRED Gauge "kafka_topic_partition_leader_is_preferred" "Whether the first replica leads.";
-    REPLICAS Gauge "kafka_topic_partition_replicas" "Replicas of a partition.";
-    IN_SYNC_REPLICAS Gauge "kafka_topic_partition_in_sync_replica" "Replicas in sync.";
-    UNDER_REPLICATED Gauge "kafka_topic_partition_under_replicated_partition" "Whether a replica is not in sync.";
-    GROUP_OFFSET Gauge "kafka_consumergroup_current_offset" "Committed offset of a group.";
-    GROUP_LAG Gauge "kafka_consumergroup_lag" "Records that a group has not read yet, by partition.";
-    GROUP_LAG_SUM Untyped "kafka_consumergroup_lag_sum" "Records that a group has not read yet, by topic.";
-    GROUP_MEMBERS Gauge "kafka_consumergroup_members" "Members of a group.";
-    KMINION_HIGH_WATER_MARK Gauge "kminion_kafka_topic_partition_high_water_mark" "Offset after the last record that readers see.";
-    KMINION_LOW_WATER_MARK Gauge "kminion_kafka_topic_partition_low_water_mark" "First offset of a partition.";
-    KMINION_HIGH_WATER_MARK_SUM Untyped "kminion_kafka_topic_high_water_mark_sum" "Offsets after the last records that readers see, all partitions of a topic together.";
-    KMINION_OFFSET_RECORDS Counter "kminion_exporter_offset_consumer_records_consumed_total" "Records of __consumer_offsets, which kminion would have read.";
-    KMINION_PARTITION_LAG Gauge "kminion_kafka_consumer_group_topic_partition_lag" "Records that a group has not read yet, by partition.";
-    KMINION_TOPIC_LAG Gauge "kminion_kafka_consumer_group_topic_lag" "Records that a group has not read yet, by topic.";
-    KMINION_OFFSET_SUM Untyped "kminion_kafka_consumer_group_topic_offset_sum" "Committed offsets of a group, all partitions of a topic together.";
-    KMINION_MEMBERS Gauge "kminion_kafka_consumer_group_members" "Members of a group.";
-    KMINION_INFO Gauge "kminion_kafka_consumer_group_info" "Always 1; the group's state is a label.";
-    KMINION_TOPIC_INFO Gauge "kminion_kafka_topic_info" "Always 1; what the topic is like stands in its labels.";
-    KMINION_CLUSTER_INFO Gauge "kminion_kafka_cluster_info" "Always 1; what the cluster is like stands in its labels.";
-    KMINION_BROKER_INFO Gauge "kminion_kafka_broker_info" "Always 1; what a broker is like stands in its labels.";
-    KMINION_BROKER_SIZE Gauge "kminion_kafka_broker_log_dir_size_total_bytes" "Bytes of a broker's replicas.";
+    BROKERS Gauge "kafka_brokers" "Number of brokers in the cluster.";
+    TOPIC_PARTITIONS Gauge "kafka_topic_partitions" "Number of partitions of the topic.";
+    CURRENT_OFFSET Gauge "kafka_topic_partition_current_offset" "High watermark of the partition.";
+    OLDEST_OFFSET Gauge "kafka_topic_partition_oldest_offset" "Log start offset of the partition.";
+    LEADER Gauge "kafka_topic_partition_leader" "Broker id of the partition's leader.";
+    LEADER_IS_PREFERRED Gauge "kafka_topic_partition_leader_is_preferred" "1 if the preferred replica is the leader, otherwise 0.";
+    REPLICAS Gauge "kafka_topic_partition_replicas" "Number of replicas of the partition.";
+    IN_SYNC_REPLICAS Gauge "kafka_topic_partition_in_sync_replica" "Number of in-sync replicas of the partition.";
+    UNDER_REPLICATED Gauge "kafka_topic_partition_under_replicated_partition" "1 if the partition is under-replicated, otherwise 0.";
+    GROUP_OFFSET Gauge "kafka_consumergroup_current_offset" "Committed offset of the group.";
+    GROUP_LAG Gauge "kafka_consumergroup_lag" "Consumer group lag in records, by partition.";
+    GROUP_LAG_SUM Untyped "kafka_consumergroup_lag_sum" "Consumer group lag in records, by topic.";
+    GROUP_MEMBERS Gauge "kafka_consumergroup_members" "Number of members in the group.";
+    KMINION_HIGH_WATER_MARK Gauge "kminion_kafka_topic_partition_high_water_mark" "High watermark of the partition.";
+    KMINION_LOW_WATER_MARK Gauge "kminion_kafka_topic_partition_low_water_mark" "Log start offset of the partition.";
+    KMINION_HIGH_WATER_MARK_SUM Untyped "kminion_kafka_topic_high_water_mark_sum" "Sum of the high watermarks of the topic's partitions.";
+    KMINION_OFFSET_RECORDS Counter "kminion_exporter_offset_consumer_records_consumed_total" "Records in __consumer_offsets that kminion would have consumed.";
+    KMINION_PARTITION_LAG Gauge "kminion_kafka_consumer_group_topic_partition_lag" "Consumer group lag in records, by partition.";
+    KMINION_TOPIC_LAG Gauge "kminion_kafka_consumer_group_topic_lag" "Consumer group lag in records, by topic.";
+    KMINION_OFFSET_SUM Untyped "kminion_kafka_consumer_group_topic_offset_sum" "Sum of the group's committed offsets on the topic's partitions.";
+    KMINION_MEMBERS Gauge "kminion_kafka_consumer_group_members" "Number of members in the group.";
+    KMINION_INFO Gauge "kminion_kafka_consumer_group_info" "Always 1, with the group state as a label.";
+    KMINION_TOPIC_INFO Gauge "kminion_kafka_topic_info" "Always 1, with topic details as labels.";
+    KMINION_CLUSTER_INFO Gauge "kminion_kafka_cluster_info" "Always 1, with cluster details as labels.";
+    KMINION_BROKER_INFO Gauge "kminion_kafka_broker_info" "Always 1, with broker details as labels.";
+    KMINION_BROKER_SIZE Gauge "kminion_kafka_broker_log_dir_size_total_bytes" "Total size of the broker's replicas in bytes.";
 }
 
 pub(super) fn has(wanted: &[String], exporter: &str) -> bool {
     wanted.iter().any(|name| name == exporter)
 }
 
-/// What all nodes say of the cluster.
+/// Adds the cluster-level metrics, which every node reports.
 pub(super) fn cluster(wanted: &[String], image: &MetadataImage, page: &mut Page) {
     if has(wanted, KAFKA_EXPORTER) {
         page.add(&BROKERS, &[], image.brokers().filter(|broker| !broker.fenced).count() as f64);
     }
 }
 
-/// A partition that is led from here: its first offset, and the one after the last record that readers see.
+/// Adds the metrics of a partition that this broker leads, given its log start offset and high watermark.
 pub(super) fn partition(
     wanted: &[String],
     name: &TopicPartition,
@@ -81,7 +81,7 @@ pub(super) fn partition(
     }
 }
 
-/// A topic whose first partition is led from here.
+/// Adds the metrics of a topic whose first partition this broker leads.
 pub(super) fn topic(wanted: &[String], name: &str, partitions: usize, replicas: usize, page: &mut Page) {
     if has(wanted, KAFKA_EXPORTER) {
         page.add(&TOPIC_PARTITIONS, &[("topic", name)], partitions as f64);
@@ -93,7 +93,7 @@ pub(super) fn topic(wanted: &[String], name: &str, partitions: usize, replicas: 
     }
 }
 
-/// The groups that are coordinated here.
+/// Adds the metrics of the groups that this broker coordinates.
 pub(super) fn groups(wanted: &[String], rows: &[TopicLag], page: &mut Page) {
     let is_exporter = has(wanted, KAFKA_EXPORTER);
     let is_kminion = has(wanted, KMINION);

@@ -1,4 +1,5 @@
-//! The lag of the groups that this node coordinates, for `/metrics`. Asked for at most every few seconds, however many look.
+//! Lag metrics for the groups that this node coordinates. The lag is fetched at most every few seconds, however many
+//! scrapes there are.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -10,12 +11,12 @@ use super::page::Page;
 use super::{AdminState, exporters, metrics};
 use logbus_ops::lag::{Lags, current_lag};
 
-/// How old an answer may be that is given again.
+/// How long a result is cached.
 const KEPT_FOR: Duration = Duration::from_secs(5);
-/// A scrape does not wait longer: what is not known by then is said to be unknown.
+/// Maximum time that a scrape waits. Lag that is not available by then is reported as unknown.
 const ANSWERED_WITHIN: Duration = Duration::from_secs(3);
 
-/// The last answer. Locked while one asks, for all who look meanwhile.
+/// The most recent result. Locked during a fetch, so that concurrent scrapes share it.
 #[derive(Default)]
 pub(super) struct Recent(Mutex<Option<(Instant, Arc<Lags>)>>);
 

@@ -1,4 +1,4 @@
-//! Consumer groups, their members and their lag.
+//! Endpoints for consumer groups and their lag.
 
 use axum::Json;
 use axum::extract::Path;
@@ -16,23 +16,23 @@ use logbus_model::ErrorCode;
 use logbus_ops::groups::{self, DescribedGroup, Member, PartitionLag};
 use logbus_ops::lag::GroupPosition;
 
-/// The group of a path.
+/// Path parameters of a consumer group.
 #[derive(Debug, Deserialize, IntoParams)]
 #[into_params(parameter_in = Path)]
 pub(super) struct GroupPath {
-    /// The cluster's id.
+    /// The cluster id.
     pub cluster_id: String,
     /// The `group.id`.
     pub consumer_group_id: String,
 }
 
-/// The partition of a group's path.
+/// Path parameters of a partition below a consumer group.
 #[derive(Debug, Deserialize, IntoParams)]
 #[into_params(parameter_in = Path)]
 pub(super) struct PartitionOfGroup {
-    /// The topic's name.
+    /// The topic name.
     pub topic_name: String,
-    /// The partition's index.
+    /// The partition index.
     pub partition_id: i32,
 }
 
@@ -41,7 +41,7 @@ pub(super) struct PartitionOfGroup {
 pub(super) struct ConsumerGroupData {
     cluster_id: String,
     consumer_group_id: String,
-    /// Whether it only holds offsets: its consumers assign partitions to themselves.
+    /// Whether the group only stores offsets, for consumers that assign partitions manually.
     is_simple: bool,
     partition_assignor: String,
     /// `STABLE`, `EMPTY`, `PREPARING_REBALANCE`, …
@@ -61,42 +61,43 @@ pub(super) struct ConsumerLagData {
     consumer_group_id: String,
     topic_name: String,
     partition_id: i32,
-    /// The next offset to read, as committed; -1 for none, above `log_end_offset` after a topic was made anew.
+    /// The committed offset, or -1 if there is none. It can exceed `log_end_offset` after the topic was recreated.
     current_offset: i64,
     log_end_offset: i64,
-    /// Records that are there and not read yet.
+    /// Number of records that are available and not yet consumed.
     lag: i64,
-    /// Records that were deleted before the group had read them.
+    /// Number of records that were deleted before the group consumed them.
     deleted_unread: i64,
-    /// The member that has the partition; empty when nobody has.
+    /// The member that the partition is assigned to, or empty if it is unassigned.
     consumer_id: String,
     instance_id: Option<String>,
     client_id: String,
 }
 
-/// A group's lag in all.
+/// A summary of a group's lag.
 #[derive(Debug, Serialize, ToSchema)]
 pub(super) struct LagSummaryData {
     cluster_id: String,
     consumer_group_id: String,
-    /// The member with the partition that lags most; empty when nobody has it.
+    /// The member assigned to the partition with the highest lag, or empty if that partition is unassigned.
     max_lag_consumer_id: String,
     max_lag_instance_id: Option<String>,
     max_lag_client_id: String,
     max_lag_topic_name: String,
     max_lag_partition_id: i32,
-    /// The lag of that partition.
+    /// The highest lag of any partition.
     max_lag: i64,
-    /// The lag of all partitions.
+    /// The sum of the lag of all partitions.
     total_lag: i64,
-    /// Partitions that do not tell, as those without leader: the total lacks theirs.
+    /// Number of partitions whose lag is unknown, such as those without a leader. `total_lag` excludes them.
     unknown_partitions: usize,
-    /// Partitions where the group stands past the end: what it reads there next is up to its `auto.offset.reset`.
+    /// Number of partitions whose committed offset is past the log end offset. `auto.offset.reset` decides where the
+    /// group resumes on them.
     partitions_past_end: usize,
     max_lag_partition: Relationship,
 }
 
-/// The place of a group.
+/// Returns the resource path of a group.
 pub(super) fn group_place(cluster: &Place, group: &str) -> Place {
     cluster.child("consumer-groups", "consumer-group", group)
 }
@@ -117,7 +118,7 @@ fn group_resource(cluster: &Place, cluster_id: &str, group: &DescribedGroup) -> 
     Resource::new("KafkaConsumerGroup", &place, data)
 }
 
-/// `PreparingRebalance` as the API writes it, `PREPARING_REBALANCE`.
+/// Converts `PreparingRebalance` to the API's form, `PREPARING_REBALANCE`.
 fn constant_case(name: &str) -> String {
     let mut out = String::with_capacity(name.len() + 2);
     for (i, c) in name.chars().enumerate() {
@@ -129,11 +130,11 @@ fn constant_case(name: &str) -> String {
     out
 }
 
-/// The cluster's place, and the group as it is.
+/// Returns the cluster's resource path and the description of the group.
 pub(super) async fn group_of(state: &AdminState, base: &Base, path: &GroupPath) -> Answer<(Place, DescribedGroup)> {
     let (cluster, _) = enter(state, base, &path.cluster_id, Topics::None).await?;
     let group = groups::describe_one(&state.cluster, &path.consumer_group_id).await?;
-    // Brokers before KIP-1043 describe a group that they do not know as dead.
+    // Brokers before KIP-1043 describe an unknown group as dead.
     if group.state == "Dead" {
         let words = format!("Consumer group {} cannot be found.", path.consumer_group_id);
         return Err(Problem::new(axum::http::StatusCode::NOT_FOUND, 40405, words));
@@ -141,13 +142,13 @@ pub(super) async fn group_of(state: &AdminState, base: &Base, path: &GroupPath) 
     Ok((cluster, group))
 }
 
-/// Positions that tell something: a commit, or records that wait for the first one.
+/// Returns the partitions with known lag that have a committed offset or unconsumed records.
 fn lags(positions: &[PartitionLag]) -> impl Iterator<Item = (&PartitionLag, GroupPosition, i64)> {
     let told = positions.iter().filter_map(|p| Some((p, p.standing()?, p.lag?)));
     told.filter(|(_, standing, lag)| standing.committed.is_some() || *lag > 0)
 }
 
-/// The place of the lag on a partition.
+/// Returns the resource path of a group's lag on a partition.
 pub(super) fn lag_place(group: &Place, topic: &str, partition: i32) -> Place {
     group.child("lags", "lag", topic).child("partitions", "partition", &partition.to_string())
 }
@@ -179,7 +180,7 @@ fn member<'a>(group: &'a DescribedGroup, position: &PartitionLag) -> Option<&'a 
     group.members.get(position.member?)
 }
 
-/// Every consumer group.
+/// Lists consumer groups.
 #[utoipa::path(get, path = "/v3/clusters/{cluster_id}/consumer-groups", tag = "Consumer Group", params(ClusterPath),
     responses((status = 200, body = Collection<ConsumerGroupData>), (status = 404, body = ErrorBody)))]
 pub(super) async fn list_groups(
@@ -190,9 +191,9 @@ pub(super) async fn list_groups(
     let Path(path) = path?;
     let (cluster, _) = enter(&state, &base, own(&path), Topics::None).await?;
     let (listed, silent) = groups::list(&state.cluster, &[], &[]).await?;
-    // A list has no place to say that it lacks the groups of a broker, and would pass for all there are.
+    // The response cannot mark a broker's groups as missing, so a partial list would look complete.
     if let Some((id, why)) = silent.into_iter().next() {
-        return Err(why.about(format!("the groups of broker {id} are not known")).into());
+        return Err(why.about(format!("cannot list the groups of broker {id}")).into());
     }
     let of_consumers = |kind: &str| matches!(kind, "consumer" | "");
     let names: Vec<String> = listed.into_iter().filter(|g| of_consumers(&g.protocol_type)).map(|g| g.group).collect();
@@ -200,7 +201,7 @@ pub(super) async fn list_groups(
     for (_, described) in groups::describe(&state.cluster, &names).await? {
         match described {
             Ok(group) => list.push(group_resource(&cluster, own(&path), &group)),
-            // It is gone meanwhile.
+            // The group was deleted after it was listed.
             Err(e) if e.code() == Some(ErrorCode::GroupIdNotFound) => {}
             Err(e) => return Err(e.into()),
         }
@@ -208,7 +209,7 @@ pub(super) async fn list_groups(
     Ok(Json(Collection::new("KafkaConsumerGroupList", &cluster.only("consumer-groups"), list)))
 }
 
-/// A consumer group by its id.
+/// Returns a consumer group.
 #[utoipa::path(get, path = "/v3/clusters/{cluster_id}/consumer-groups/{consumer_group_id}", tag = "Consumer Group",
     params(GroupPath),
     responses((status = 200, body = Resource<ConsumerGroupData>), (status = 404, body = ErrorBody)))]
@@ -222,7 +223,7 @@ pub(super) async fn get_group(
     Ok(Json(group_resource(&cluster, &path.cluster_id, &group)))
 }
 
-/// The lag of a group, partition by partition; those that do not tell are left out.
+/// Lists a group's lag by partition. Partitions whose lag is unknown are omitted.
 #[utoipa::path(get, path = "/v3/clusters/{cluster_id}/consumer-groups/{consumer_group_id}/lags",
     tag = "Consumer Group", params(GroupPath),
     responses((status = 200, body = Collection<ConsumerLagData>), (status = 404, body = ErrorBody)))]
@@ -239,7 +240,7 @@ pub(super) async fn list_lags(
     Ok(Json(Collection::new("KafkaConsumerLagList", &place.only("lags"), list.collect())))
 }
 
-/// The lag of a group on one partition.
+/// Returns a group's lag on one partition.
 #[utoipa::path(get,
     path = "/v3/clusters/{cluster_id}/consumer-groups/{consumer_group_id}/lags/{topic_name}/partitions/{partition_id}",
     tag = "Consumer Group", params(GroupPath, PartitionOfGroup),
@@ -255,16 +256,20 @@ pub(super) async fn get_lag(
     let positions = groups::whole_offsets(&state.cluster, &group).await?;
     let wanted = positions.iter().find(|p| p.topic == at.topic_name && p.partition == at.partition_id);
     if let Some((p, code)) = wanted.filter(|p| p.is_unknown()).and_then(|p| Some((p, p.error?))) {
-        let subject = format!("the lag of {} on {}-{} is not known", group.group, p.topic, p.partition);
+        let subject = format!("cannot determine the lag of group {} on {}-{}", group.group, p.topic, p.partition);
         return Err(ClientError::refused(subject, code, p.reason()).into());
     }
     let found = lags(&positions).find(|(p, ..)| p.topic == at.topic_name && p.partition == at.partition_id);
-    let missing =
-        || Problem::not_found(format!("{} has no lag on {}-{}.", group.group, at.topic_name, at.partition_id));
+    let missing = || {
+        Problem::not_found(format!(
+            "Consumer group {} has no lag on {}-{}.",
+            group.group, at.topic_name, at.partition_id
+        ))
+    };
     Ok(Json(lag_resource(&cluster, &path.cluster_id, &group, found.ok_or_else(missing)?)))
 }
 
-/// The lag of a group in all, and the partition that lags most.
+/// Returns a group's total lag and the partition with the highest lag.
 #[utoipa::path(get, path = "/v3/clusters/{cluster_id}/consumer-groups/{consumer_group_id}/lag-summary",
     tag = "Consumer Group", params(GroupPath),
     responses((status = 200, body = Resource<LagSummaryData>), (status = 404, body = ErrorBody)))]
@@ -282,7 +287,8 @@ pub(super) async fn lag_summary(
         let silent = positions.iter().filter(unknown).find_map(|p| Some((p, p.error?, p.reason()?)));
         match silent {
             Some((p, code, why)) => {
-                let subject = format!("the lag of {} on {}-{} is not known", group.group, p.topic, p.partition);
+                let subject =
+                    format!("cannot determine the lag of group {} on {}-{}", group.group, p.topic, p.partition);
                 ClientError::refused(subject, code, Some(why)).into()
             }
             None => Problem::not_found(format!("Consumer group {} has committed no offsets.", group.group)),
@@ -312,7 +318,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn states_are_written_as_constants() {
+    fn converts_states_to_constant_case() {
         assert_eq!(constant_case("PreparingRebalance"), "PREPARING_REBALANCE");
         assert_eq!(constant_case("Stable"), "STABLE");
         assert_eq!(constant_case(""), "");

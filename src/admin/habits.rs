@@ -1,4 +1,4 @@
-//! What every answer has: the id of its request, and a time by which it is there.
+//! Middleware for request ids and request timeouts.
 
 use std::time::Duration;
 
@@ -11,12 +11,12 @@ use super::Problem;
 use logbus_model::Uuid;
 
 pub(super) const REQUEST_ID: HeaderName = HeaderName::from_static("x-request-id");
-/// Longer ones are somebody's mistake.
+/// Maximum length of a request id from a client. Longer ids are replaced.
 const LONGEST_ID: usize = 200;
-/// Brokers that hang are found out before; this is for all that adds up.
+/// Timeout of a whole request. Calls to unresponsive brokers time out sooner; this bounds their sum.
 const PATIENCE: Duration = Duration::from_secs(30);
 
-/// Gives the answer the id that the client sent, or a new one.
+/// Adds the client's request id to the response, or generates one.
 pub(super) async fn identify(request: Request, next: Next) -> Response {
     let sent = request.headers().get(REQUEST_ID).filter(|id| !id.is_empty() && id.len() <= LONGEST_ID).cloned();
     let id = sent.or_else(|| HeaderValue::from_str(&Uuid::random().to_string()).ok());
@@ -27,11 +27,12 @@ pub(super) async fn identify(request: Request, next: Next) -> Response {
     response
 }
 
-/// Says so where an answer takes too long.
+/// Responds with 504 if a request takes too long.
 pub(super) async fn bound(request: Request, next: Next) -> Response {
     let late = || {
         let text = format!(
-            "no answer within {} s: brokers are slow or down; a change that was asked for may still be made",
+            "the request timed out after {} s because brokers are slow or down; a requested change may still be \
+             applied",
             PATIENCE.as_secs()
         );
         Problem::new(StatusCode::GATEWAY_TIMEOUT, 50401, text).into_response()

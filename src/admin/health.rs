@@ -1,4 +1,4 @@
-//! Whether the process lives (`/healthz`), whether clients are served (`/readyz`), and whether the cluster is well.
+//! Liveness (`/healthz`), readiness (`/readyz`) and cluster health endpoints.
 
 use std::time::Duration;
 
@@ -18,68 +18,68 @@ use logbus_model::acl::Operation;
 use logbus_ops::evidence::Evidence;
 use logbus_ops::health::{self as checks, Check, Level, Limits, Look};
 
-/// Orchestrators ask every few seconds and give up after one to five.
+/// Timeout of the readiness check. Orchestrators probe every few seconds and time out after one to five.
 const PATIENCE: Duration = Duration::from_secs(2);
 
-/// How long requests and ISRs are watched for an answer.
+/// How long request latency and ISRs are sampled for a health check.
 const SAMPLE: Duration = Duration::from_millis(500);
 
-/// A good answer.
+/// The response to a successful probe.
 #[derive(Debug, Serialize, ToSchema)]
 pub(super) struct Health {
-    /// Always `ok`; anything else comes with another HTTP status.
+    /// Always `ok`. Failures have another HTTP status.
     status: &'static str,
 }
 
 const OK: Json<Health> = Json(Health { status: "ok" });
 
-/// The process answers.
+/// Checks that the process is alive.
 #[utoipa::path(get, path = "/healthz", tag = "Health", responses((status = 200, body = Health)))]
 pub(super) async fn healthz() -> Json<Health> {
     OK
 }
 
-/// A Kafka client that connected now would be served: the listener answers and a controller is known.
+/// Checks that Kafka clients can be served: the listener responds and there is an active controller.
 #[utoipa::path(get, path = "/readyz", tag = "Health", responses(
     (status = 200, body = Health), (status = 503, body = ErrorBody)))]
 pub(super) async fn readyz(State(state): State<AdminState>) -> Answer<Json<Health>> {
-    // Probes have no login, and addresses of brokers are not for everybody.
+    // Probes do not authenticate, and the reason may reveal broker addresses.
     let tells = !state.door.authenticates();
     let unready = |why: &str| {
         let text = if tells { format!("not ready: {why}") } else { "not ready".to_owned() };
         Problem::new(StatusCode::SERVICE_UNAVAILABLE, 503, text)
     };
     match tokio::time::timeout(PATIENCE, Evidence::leader_now(&state.cluster)).await {
-        Err(_) => Err(unready(&format!("no active controller answers within {} s", PATIENCE.as_secs()))),
+        Err(_) => Err(unready(&format!("no active controller responded within {} s", PATIENCE.as_secs()))),
         Ok(Err(e)) => Err(unready(&e.to_string())),
         Ok(Ok(Err(why))) => Err(unready(&why)),
         Ok(Ok(Ok(_))) => Ok(OK),
     }
 }
 
-/// Whether a cluster is well: what `logbus health` says.
+/// The health of a cluster, as reported by `logbus health`.
 #[derive(Debug, Serialize, ToSchema)]
 pub(super) struct ClusterHealth {
     cluster_id: String,
-    /// That of the worst check: `fail`, `warn`, `ok` or `unknown`.
+    /// The level of the worst check: `fail`, `warn`, `ok` or `unknown`.
     level: &'static str,
-    /// What was asked, badly answered questions first.
+    /// The checks, worst first.
     checks: Vec<HealthCheck>,
 }
 
-/// One question and its answer.
+/// The result of one health check.
 #[derive(Debug, Serialize, ToSchema)]
 pub(super) struct HealthCheck {
-    /// What is asked: `under-replicated partitions`.
+    /// The name of the check, such as `under-replicated partitions`.
     check: &'static str,
     level: &'static str,
-    /// What was found; null where the cluster does not tell.
+    /// The measured value, or null if the cluster does not report it.
     value: Option<f64>,
-    /// What would be too much.
+    /// The threshold of the check.
     limit: f64,
-    /// Which things, or why there is no value.
+    /// The affected resources, or the reason why there is no value.
     detail: String,
-    /// The command that shows more.
+    /// A command that shows more detail.
     next: Option<String>,
 }
 
@@ -105,17 +105,17 @@ const fn word(level: Level) -> &'static str {
     }
 }
 
-/// What is too much here, where the limits of `logbus health` are not yours.
+/// Overrides for the default thresholds of `logbus health`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize, IntoParams)]
 #[into_params(parameter_in = Query)]
 pub(super) struct LimitsQuery {
-    /// Records that a group has not read of a topic.
+    /// Maximum lag of a group on a topic, in records.
     #[param(minimum = 0, example = 100_000)]
     lag: Option<i32>,
-    /// 99th percentile of the time of a request.
+    /// Maximum 99th percentile of request latency, in milliseconds.
     #[param(minimum = 0, example = 100)]
     p99_ms: Option<i32>,
-    /// Percent of a disk that is used.
+    /// Maximum disk usage, in percent.
     #[param(minimum = 0, example = 85)]
     disk_percent: Option<i32>,
 }
@@ -125,7 +125,7 @@ impl LimitsQuery {
         let usual = Limits::default();
         let all = [self.lag, self.p99_ms, self.disk_percent];
         if let Some(limit) = all.into_iter().flatten().find(|limit| *limit < 0) {
-            return Err(Problem::bad_request(format!("{limit} is no limit: it begins at 0")));
+            return Err(Problem::bad_request(format!("invalid threshold {limit}: must be 0 or greater")));
         }
         Ok(Limits {
             lag: self.lag.map_or(usual.lag, |lag| u64::from(lag.unsigned_abs())),
@@ -136,10 +136,11 @@ impl LimitsQuery {
     }
 }
 
-/// Whether the cluster is well, check by check.
-#[utoipa::path(get, path = "/v3/clusters/{cluster_id}/health", tag = "Health", params(ClusterPath, LimitsQuery),
+/// Runs the cluster health checks.
+#[utoipa::path(get, path = "/v3/clusters/{cluster_id}/health", operation_id = "judge",
+    tag = "Health", params(ClusterPath, LimitsQuery),
     responses((status = 200, body = Resource<ClusterHealth>), (status = 404, body = ErrorBody)))]
-pub(super) async fn judge(
+pub(super) async fn check_health(
     Caller(state): Caller,
     base: Base,
     path: Result<Path<ClusterPath>, PathRejection>,
@@ -152,7 +153,7 @@ pub(super) async fn judge(
     let found = checks::check(&state.cluster, look, &limits).await?;
     let judged = |check: &&Check| check.level != Level::Unknown;
     let level = found.iter().filter(judged).map(|check| check.level).min().unwrap_or(Level::Unknown);
-    // ACLs hide the problems of what the caller may not describe, so finding none proves nothing.
+    // ACLs hide problems with resources that the caller cannot describe, so finding none proves nothing.
     let is_partial_view = state.check_right(Operation::Describe).is_err();
     let level = if level == Level::Ok && is_partial_view { Level::Unknown } else { level };
     let checks = found.into_iter().map(HealthCheck::from).collect();

@@ -1,5 +1,7 @@
-//! What kminion tells of whole topics and of who is there. It asks all brokers for it, and so must a daemon: each topic is told
-//! once, by the leader of its first partition, and each broker by itself, so that a sum and a mean are both right.
+//! kminion's topic, broker and cluster metrics, which need data from all brokers.
+//!
+//! Each topic is reported once, by the leader of its first partition, and each broker reports itself, so that both sums
+//! and averages are correct.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -16,12 +18,12 @@ use logbus_client::{At, Isolation, Metadata, OffsetAt, Topics};
 use logbus_ops::cluster::Side;
 use logbus_ops::{features, log_dirs, offsets};
 
-/// A scrape does not wait longer; what is not known by then is left out.
+/// Maximum time that a scrape waits. Values that are not available by then are omitted.
 const ANSWERED_WITHIN: Duration = Duration::from_secs(3);
-/// Where kminion reads what groups commit.
+/// The topic from which kminion reads committed offsets.
 const OFFSETS_TOPIC: &str = "__consumer_offsets";
 
-/// What the cluster said.
+/// The data fetched from the cluster for one scrape.
 pub(super) struct Told {
     own: i32,
     metadata: Metadata,
@@ -30,7 +32,7 @@ pub(super) struct Told {
     ends: BTreeMap<String, i64>,
 }
 
-/// Asks, if these names are wanted.
+/// Fetches the data, if kminion's metrics are enabled.
 pub(super) async fn ask(state: &AdminState) -> Option<Told> {
     let own = state.metrics.broker_id().filter(|_| has(state.metrics.exporters(), KMINION))?;
     let metadata = timeout(ANSWERED_WITHIN, state.cluster.metadata(Topics::All)).await.ok()?.ok()?;
@@ -73,7 +75,7 @@ fn broker(metadata: &Metadata, own: i32, size: Option<i64>, page: &mut Page) {
     page.add(&KMINION_BROKER_INFO, &[&labels[..], &[("is_controller", is_controller)]].concat(), 1.0);
 }
 
-/// The release that the cluster's metadata is written for, `v4.1`.
+/// Returns the release of the cluster's `metadata.version`, such as `v4.1`.
 async fn version(state: &AdminState) -> Option<String> {
     let told = features::describe(&state.cluster, Side::Brokers).await.ok()?;
     let level = told.features.iter().find(|feature| feature.name == features::METADATA_VERSION)?.finalized;
@@ -81,14 +83,14 @@ async fn version(state: &AdminState) -> Option<String> {
     Some(format!("v{}", name.split('-').next()?))
 }
 
-/// Bytes of all replicas of a broker.
+/// Returns the total size of a broker's replicas in bytes.
 async fn size(state: &AdminState, id: i32) -> Option<i64> {
     let dirs = log_dirs::describe(&state.cluster, &[id]).await.remove(&id)?.ok()?;
     Some(dirs.iter().flat_map(|dir| &dir.replicas).map(|replica| replica.size).sum())
 }
 
-/// The ends of all partitions together, by topic, of topics that are told here. One whose partitions do not all tell is left
-/// out: a sum without them would look like records that went away.
+/// Returns the sum of the end offsets of each topic that this broker reports. A topic is omitted if any partition's
+/// offset is unavailable, because a partial sum would look like lost records.
 async fn ends(state: &AdminState, metadata: &Metadata, own: i32) -> BTreeMap<String, i64> {
     let is_told = |first: &logbus_client::Partition| first.leader == own;
     let topics = metadata.topics.values().filter(|topic| topic.partitions.first().is_some_and(is_told));

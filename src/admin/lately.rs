@@ -1,4 +1,4 @@
-//! What quantiles and shares are taken of: the last minute or two, by readings that are kept that long.
+//! The sliding window of one to two minutes over which quantiles and ratios are computed.
 
 use std::time::{Duration, Instant};
 
@@ -6,22 +6,22 @@ use logbus_broker::runtime::durations::Spread;
 use logbus_broker::runtime::request_times::RequestSpread;
 use logbus_wire::api::ApiKey;
 
-/// How long a reading is compared with, at least, once the next one is there.
+/// Minimum time between two stored readings.
 const KEPT_FOR: Duration = Duration::from_secs(60);
 
-/// Everything of which only the change matters.
+/// A snapshot of cumulative values, which are only useful as differences.
 #[derive(Clone, Debug)]
 pub(super) struct Reading {
     pub(super) at: Instant,
     pub(super) times: Vec<(ApiKey, RequestSpread)>,
     pub(super) syncs: Spread,
-    /// What the controller's commands waited for: their turn, a decision, the commit.
+    /// Controller event times: in the queue, processing, and waiting for the commit.
     pub(super) controller: [Spread; 3],
-    /// How long the threads that serve were at work, all together.
+    /// Total busy time of the worker threads.
     pub(super) busy: Duration,
 }
 
-/// Two readings of before.
+/// The two most recently stored readings.
 #[derive(Debug)]
 pub(super) struct Lately {
     earlier: Reading,
@@ -40,7 +40,7 @@ impl Lately {
         Lately { earlier: start.clone(), later: start }
     }
 
-    /// The reading to compare `now` with, which is kept for the next ones.
+    /// Returns the baseline to compare `now` with, and stores `now` if the window is due to advance.
     pub(super) fn step(&mut self, now: &Reading) -> Reading {
         let compared = self.earlier.clone();
         if now.at - self.later.at >= KEPT_FOR {

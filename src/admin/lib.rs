@@ -1,6 +1,9 @@
-//! The admin daemon: REST in the shapes of Confluent's REST API v3, OpenAPI, metrics and health. It translates HTTP into
-//! the same `ops` calls that the tools make, in Kafka's protocol through the broker's own gate, so an answer here is what a client
-//! would have seen. A file a resource; no rule of the broker may live here.
+//! The admin daemon: a REST API compatible with Confluent's REST API v3, its OpenAPI document, metrics and health
+//! checks.
+//!
+//! Handlers translate HTTP into the same `ops` calls that the command-line tools make. These go over the Kafka protocol
+//! through the broker's request pipeline, so the results are what a Kafka client would see. There is one module per
+//! resource, and no broker logic belongs here.
 
 mod acls;
 mod actions;
@@ -72,7 +75,7 @@ use logbus_client::{ClientConfig, Cluster, InProcess};
 use logbus_model::TimestampMs;
 use logbus_model::acl::{Operation, ResourceType};
 
-/// What the handlers share. Cheap to clone.
+/// State shared by the handlers. Cheap to clone.
 #[derive(Clone)]
 pub struct AdminState {
     cluster: Cluster,
@@ -83,14 +86,14 @@ pub struct AdminState {
     names: Names,
     door: Arc<Door>,
     keys: Option<Arc<dyn listen::Keys>>,
-    /// Who asks; nobody where the daemon asks for itself.
+    /// The caller, or `None` if requests run with the broker's own permissions.
     asker: Option<Arc<Asker>>,
-    /// When his login ends.
+    /// Expiry time of the caller's credentials.
     ends: Option<TimestampMs>,
 }
 
 impl AdminState {
-    /// Answers from `cluster` (the broker's own listener, inside the daemon) and from the broker's counters.
+    /// Creates the state from a cluster client and a metrics source.
     pub fn new(cluster: Cluster, metrics: impl MetricsSource + 'static) -> AdminState {
         AdminState {
             watching: Arc::new(picture::Watching::new(cluster.clone())),
@@ -106,13 +109,13 @@ impl AdminState {
         }
     }
 
-    /// Answers under these names too.
+    /// Sets the host names that the daemon accepts.
     #[must_use]
     pub fn with_names(self, names: Names) -> AdminState {
         AdminState { names, ..self }
     }
 
-    /// Answers for a broker of this process, with the logins and the TLS of its settings.
+    /// Creates the state for an in-process broker, with authentication and TLS taken from its config.
     pub fn of_broker(broker: Arc<Broker>) -> AdminState {
         let listener = callers::listener_of(&broker);
         let address = callers::address_of(&broker, &listener);
@@ -126,12 +129,12 @@ impl AdminState {
         AdminState { door, keys, ..AdminState::new(cluster, BrokerMetrics::new(broker)) }
     }
 
-    /// Whether the daemon speaks HTTPS.
+    /// Returns whether the daemon serves HTTPS.
     pub const fn is_secured(&self) -> bool {
         self.keys.is_some()
     }
 
-    /// Refuses who may not do something to the cluster.
+    /// Checks that the caller is authorized for an operation on the cluster resource.
     fn check_right(&self, operation: Operation) -> error::Answer<()> {
         match (&*self.door, &self.asker) {
             (Door::Guarded(guard), Some(asker)) => guard.check_right(asker, operation),
@@ -139,7 +142,8 @@ impl AdminState {
         }
     }
 
-    /// Refuses a caller who may not describe a resource. It guards data that does not come from a Kafka request of the caller.
+    /// Checks that the caller is authorized to describe a resource. Use this for data that was not fetched with the
+    /// caller's own Kafka requests.
     fn authorize_describe(&self, kind: ResourceType, name: &str) -> error::Answer<()> {
         match (&*self.door, &self.asker) {
             (Door::Guarded(guard), Some(asker)) => guard.authorize_describe(asker, kind, name),
@@ -148,15 +152,15 @@ impl AdminState {
     }
 }
 
-/// The largest request body taken, in bytes: a topic with thousands of assignments fits.
+/// Maximum size of a request body in bytes. Large enough for a topic with thousands of replica assignments.
 const BODY_LIMIT: usize = 1 << 20;
 
-/// Every route of the daemon.
+/// Builds the router with all routes of the daemon.
 pub fn router(state: AdminState) -> Router {
     let v3 = Router::new()
         .route("/clusters", get(cluster::list_clusters))
         .route("/clusters/{cluster_id}", get(cluster::get_cluster))
-        .route("/clusters/{cluster_id}/health", get(health::judge))
+        .route("/clusters/{cluster_id}/health", get(health::check_health))
         .route("/clusters/{cluster_id}/brokers", get(cluster::list_brokers))
         .route("/clusters/{cluster_id}/brokers/{broker_id}", get(cluster::get_broker))
         .route("/clusters/{cluster_id}/topics", get(topics::list_topics).post(topics::create_topic))
@@ -175,7 +179,7 @@ pub fn router(state: AdminState) -> Router {
         .route("/clusters/{cluster_id}/consumer-groups/{consumer_group_id}/lag-summary", get(groups::lag_summary))
         .merge(routes::router())
         .layer(axum::middleware::from_fn(evidence::warn))
-        // These say themselves who is missing, and since when.
+        // These routes report unreachable nodes in their bodies, so they need no `Warning` header.
         .route("/clusters/{cluster_id}/picture", get(picture::get_picture))
         .route("/clusters/{cluster_id}/events", get(picture::follow_events))
         .layer(axum::middleware::from_fn_with_state(Arc::<retries::Changes>::default(), retries::once))
@@ -199,10 +203,10 @@ pub fn router(state: AdminState) -> Router {
     actions::before(routes)
 }
 
-/// Serves until `shutdown` resolves, then lets the requests under way finish.
+/// Serves until `shutdown` resolves, then waits for in-flight requests to finish.
 ///
 /// # Errors
-/// When the listener fails.
+/// Returns an error if the listener fails.
 pub async fn serve(
     listener: TcpListener,
     state: AdminState,

@@ -1,4 +1,4 @@
-//! How a request reached the admin daemon, and the TLS handshake with the keys of a broker listener.
+//! Connection details of admin requests, and the TLS handshake with a broker listener's certificate.
 
 use std::io;
 use std::net::SocketAddr;
@@ -11,43 +11,43 @@ use tokio_rustls::TlsAcceptor;
 use tokio_rustls::rustls::ServerConfig;
 use tokio_rustls::server::TlsStream;
 
-/// The first byte of a handshake.
+/// The content type that starts a TLS handshake record.
 const IS_TLS: u8 = 0x16;
 
-/// How a request came.
+/// The connection that a request arrived on.
 #[derive(Clone, Debug)]
 pub(super) struct Reached {
-    /// The address that the client went to.
+    /// The local address that the client connected to.
     pub(super) at: Option<SocketAddr>,
-    /// The client's own.
+    /// The client's address.
     pub(super) from: SocketAddr,
-    /// Whether the daemon listens on a loopback address, so that only this machine reaches it.
+    /// Whether the daemon listens on a loopback address, so that only local clients can reach it.
     pub(super) is_on_loopback: bool,
     pub(super) is_tls: bool,
-    /// The certificate that the client has shown.
+    /// The certificate that the client presented.
     pub(super) certificate: Option<Arc<[u8]>>,
 }
 
-/// What new connections shake hands with, and who is told when that fails.
+/// Provides the TLS config for new connections, and is notified of failed handshakes.
 pub(super) trait Keys: Send + Sync + 'static {
-    /// The newest ones.
+    /// Returns the current TLS config.
     fn config(&self) -> Option<Arc<ServerConfig>>;
-    /// Takes note of a client that there is no TLS with.
+    /// Records a failed TLS handshake.
     fn refused(&self, peer: SocketAddr, why: &str);
 }
 
-/// Gets a connection its keys; nothing where the client has only looked whether somebody listens.
+/// Performs the TLS handshake. Returns `None` if the client disconnected first, as TCP probes do.
 pub(super) async fn shake_hands(
     mut stream: TcpStream,
     config: Option<Arc<ServerConfig>>,
 ) -> Result<Option<TlsStream<TcpStream>>, String> {
-    let config = config.ok_or("there are no keys for TLS")?;
+    let config = config.ok_or("no TLS certificate is configured")?;
     let mut first = [0];
     match stream.peek(&mut first).await {
         Ok(1..) if first[0] == IS_TLS => {}
         Ok(1..) => {
             let _ = tell(&mut stream).await;
-            return Err("it does not speak TLS: the address begins with https://".to_owned());
+            return Err("the client sent plain HTTP to a TLS listener: use an https:// URL".to_owned());
         }
         _ => return Ok(None),
     }
@@ -58,13 +58,13 @@ pub(super) async fn shake_hands(
     }
 }
 
-/// Tells a client that speaks plain HTTP what is wrong.
+/// Sends an error response to a client that uses plain HTTP.
 async fn tell(stream: &mut TcpStream) -> io::Result<()> {
-    let body = r#"{"error_code":400,"message":"this daemon speaks HTTPS: ask https://…"}"#;
+    let body = r#"{"error_code":400,"message":"the admin daemon requires HTTPS: use an https:// URL"}"#;
     let head = "HTTP/1.1 400 Bad Request\r\nconnection: close\r\ncontent-type: application/json\r\ncontent-length: ";
     stream.write_all(format!("{head}{}\r\n\r\n{body}", body.len()).as_bytes()).await?;
     stream.shutdown().await?;
-    // To close with something unread would take the answer from the client.
+    // Closing with unread input would reset the connection and could discard the response.
     let mut unread = [0; 1024];
     let read = async { while matches!(stream.read(&mut unread).await, Ok(1..)) {} };
     let _ = tokio::time::timeout(Duration::from_secs(1), read).await;

@@ -1,4 +1,4 @@
-//! The log directories of a broker.
+//! The endpoint for a broker's log directories.
 
 use axum::Json;
 use axum::extract::Path;
@@ -19,11 +19,11 @@ pub(super) struct LogDirData {
     cluster_id: String,
     broker_id: i32,
     path: String,
-    /// Kafka's name for what is wrong with it, `KAFKA_STORAGE_ERROR`; null when nothing is.
+    /// The Kafka error name, such as `KAFKA_STORAGE_ERROR`, or null if the directory is healthy.
     error: Option<&'static str>,
-    /// The size of its file system.
+    /// The size of the file system.
     total_bytes: Option<i64>,
-    /// What is free there.
+    /// The free space of the file system.
     usable_bytes: Option<i64>,
     replicas: Vec<LogDirReplica>,
 }
@@ -34,9 +34,9 @@ pub(super) struct LogDirReplica {
     topic_name: String,
     partition_id: i32,
     size: i64,
-    /// Records that it is behind.
+    /// The replica's lag in records.
     offset_lag: i64,
-    /// Whether it will take the place of the one in another directory.
+    /// Whether this is a future replica, which will replace the one in another log directory.
     is_future: bool,
 }
 
@@ -52,7 +52,7 @@ impl From<Replica> for LogDirReplica {
     }
 }
 
-/// The log directories of a broker, their disks and the replicas in them.
+/// Lists a broker's log directories, with their disk usage and replicas.
 #[utoipa::path(get, path = "/v3/clusters/{cluster_id}/brokers/{broker_id}/log-dirs", tag = "Broker", params(BrokerPath),
     responses((status = 200, body = Collection<LogDirData>), (status = 404, body = ErrorBody)))]
 pub(super) async fn list_log_dirs(

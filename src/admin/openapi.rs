@@ -1,4 +1,4 @@
-//! The OpenAPI document, made from the handlers. `docs/openapi.json` is the committed copy; a test holds it fresh.
+//! The OpenAPI document, generated from the handlers. A test keeps the committed copy, `docs/openapi.json`, up to date.
 
 use axum::Json;
 use axum::http::StatusCode;
@@ -10,18 +10,19 @@ use super::refusals::{self, Refusal};
 use super::routes::Routes;
 use super::{cluster, configs, consumers, groups, health, picture, scrape, topics};
 
-/// The routes of the document. The router has the same; a test asks it.
+/// The documented routes. A test checks that the router has the same ones.
 #[derive(OpenApi)]
 #[openapi(
     info(
         title = "logbus admin",
-        description = "Resources in the shapes of Confluent's REST API v3, health and metrics, on every logbus broker.",
+        description = "The admin API of every logbus broker: resources compatible with Confluent's REST API v3, health checks \
+             and metrics.",
         license(name = "Apache-2.0", identifier = "Apache-2.0")
     ),
     paths(
         cluster::list_clusters,
         cluster::get_cluster,
-        health::judge,
+        health::check_health,
         picture::get_picture,
         picture::follow_events,
         cluster::list_brokers,
@@ -47,13 +48,13 @@ use super::{cluster, configs, consumers, groups, health, picture, scrape, topics
 )]
 struct Api;
 
-/// The document.
+/// Builds the OpenAPI document.
 pub fn document() -> utoipa::openapi::OpenApi {
     let mut api = Api::openapi().merge_from(Routes::openapi());
     api.info.contact = None;
     let components = api.components.get_or_insert_default();
     components.responses.extend(refusals::ALL.iter().map(Refusal::response));
-    // None of them where nobody logs in.
+    // The empty requirement covers daemons that do not authenticate.
     let mut logins = vec![SecurityRequirement::default()];
     for (name, scheme) in [("password", HttpAuthScheme::Basic), ("token", HttpAuthScheme::Bearer)] {
         components.add_security_scheme(name, SecurityScheme::Http(Http::new(scheme)));
@@ -74,7 +75,7 @@ pub fn document() -> utoipa::openapi::OpenApi {
     api
 }
 
-/// OpenAPI wants a description of every answer; most say no more than their status.
+/// Defaults a response's description, which OpenAPI requires, to the reason phrase of its status.
 fn describe(status: &str, response: &mut Response) {
     if response.description.is_empty() {
         let code = status.parse::<u16>().ok().and_then(|code| StatusCode::from_u16(code).ok());
@@ -82,7 +83,7 @@ fn describe(status: &str, response: &mut Response) {
     }
 }
 
-/// This document.
+/// Returns this OpenAPI document.
 #[utoipa::path(get, path = "/openapi.json", operation_id = "get_openapi", tag = "Document", responses((status = 200, body = Object)))]
 pub(super) async fn serve() -> Json<utoipa::openapi::OpenApi> {
     Json(document())
@@ -95,7 +96,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_committed_document_is_fresh() {
+    fn committed_document_is_up_to_date() {
         let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../docs/openapi.json");
         let text = document().to_pretty_json().unwrap() + "\n";
         if std::env::var_os("UPDATE_GOLDEN").is_some() {
@@ -103,6 +104,6 @@ mod tests {
             std::fs::write(&path, &text).unwrap();
         }
         let kept = std::fs::read_to_string(&path).unwrap_or_default();
-        assert!(kept == text, "docs/openapi.json is stale: UPDATE_GOLDEN=1 rewrites it");
+        assert!(kept == text, "docs/openapi.json is out of date: run the test with UPDATE_GOLDEN=1 to regenerate it");
     }
 }

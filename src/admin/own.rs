@@ -1,5 +1,7 @@
-//! Whom the daemon answers. A page that an operator visits can send requests to it, with the login that his browser keeps: under a
-//! name that was pointed at this machine, or from another site. Both show in what a browser says of itself.
+//! Host and Origin validation.
+//!
+//! A web page that an operator visits can send requests to the daemon with the browser's saved credentials, through DNS
+//! rebinding or as a cross-site request. The `Host` and `Origin` headers reveal both.
 
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -15,7 +17,7 @@ use super::listen::Reached;
 use super::{AdminState, Problem};
 use logbus_client::glob_matches;
 
-/// The names to which the daemon answers, beside loopback ones and the address that a request reached.
+/// The host names that the daemon accepts, in addition to loopback names and the local address of the connection.
 #[derive(Clone, Debug, Default)]
 pub struct Names {
     own: Arc<[String]>,
@@ -23,7 +25,8 @@ pub struct Names {
 }
 
 impl Names {
-    /// Names of this node, and those that its operator allows; the machine's is among them.
+    /// Creates the set from this node's names and the patterns that the operator allows. The machine's host name is
+    /// always included.
     pub fn new(own: impl IntoIterator<Item = String>, allowed: impl IntoIterator<Item = String>) -> Names {
         let machine = rustix::system::uname().nodename().to_string_lossy().into_owned();
         let plain = |name: String| bare(&name);
@@ -37,7 +40,7 @@ impl Names {
         self.allowed.iter().any(|name| glob_matches(name, host))
     }
 
-    /// Whether `host`, without a port, is this daemon for one who reached it at `at`.
+    /// Returns whether `host`, without a port, names this daemon on a connection with the given local address.
     fn has(&self, host: &str, at: Option<IpAddr>) -> bool {
         let is_address = |ip: IpAddr| {
             let ip = ip.to_canonical();
@@ -51,12 +54,12 @@ impl Names {
     }
 }
 
-/// A host as names are compared: in small letters, without brackets and without the dot of the root.
+/// Normalizes a host for comparison: lower case, without brackets or a trailing dot.
 fn bare(host: &str) -> String {
     host.trim().trim_start_matches('[').trim_end_matches(']').trim_end_matches('.').to_ascii_lowercase()
 }
 
-/// Lets a request pass that is meant for this daemon, and comes from no other site.
+/// Rejects requests for unknown hosts and cross-site requests.
 pub(super) async fn check(State(state): State<AdminState>, request: Request, next: Next) -> Response {
     let reached = request.extensions().get::<ConnectInfo<Reached>>().and_then(|info| info.0.at);
     match judge(&state.names, reached.map(|at| at.ip()), request.uri(), request.headers()) {
@@ -68,16 +71,17 @@ pub(super) async fn check(State(state): State<AdminState>, request: Request, nex
 fn judge(names: &Names, at: Option<IpAddr>, uri: &Uri, headers: &HeaderMap) -> Result<(), Problem> {
     let misdirected = |host: &str| {
         let text = format!(
-            "this daemon is not {host}: ask it by an address it listens on, or name the host in logbus.admin.allowed.hosts"
+            "host {host} is not allowed: use an address that the daemon listens on, or add the host to \
+             logbus.admin.allowed.hosts"
         );
         Problem::new(StatusCode::MISDIRECTED_REQUEST, 421, text)
     };
     let mut asked: Vec<Authority> = uri.authority().cloned().into_iter().collect();
     for host in headers.get_all(HOST) {
         let authority = host.to_str().ok().and_then(|host| host.parse().ok());
-        asked.push(authority.ok_or_else(|| misdirected("what its Host header says"))?);
+        asked.push(authority.ok_or_else(|| misdirected("<invalid Host header>"))?);
     }
-    // No browser leaves the name out; probes in HTTP/1.0 do.
+    // A missing host is accepted: browsers always send one, but HTTP/1.0 probes do not.
     if let Some(other) = asked.iter().find(|authority| !names.has(&bare(authority.host()), at)) {
         return Err(misdirected(other.host()));
     }
@@ -88,8 +92,8 @@ fn judge(names: &Names, at: Option<IpAddr>, uri: &Uri, headers: &HeaderMap) -> R
             asked.iter().any(|own| own.as_str().eq_ignore_ascii_case(site.as_str())) || names.allows(&bare(site.host()))
         };
         if !site.is_some_and(is_own) {
-            let text =
-                "a page of another site may not ask this daemon; logbus.admin.allowed.hosts names those that may";
+            let text = "cross-origin requests are not allowed: to allow this origin, add its host to \
+                 logbus.admin.allowed.hosts";
             return Err(Problem::new(StatusCode::FORBIDDEN, 403, text));
         }
     }
@@ -112,7 +116,7 @@ mod tests {
     }
 
     #[test]
-    fn only_its_own_names_are_answered() {
+    fn rejects_requests_for_unknown_hosts() {
         for own in [
             "localhost:8082",
             "LOCALHOST",
@@ -128,7 +132,7 @@ mod tests {
         ] {
             assert_eq!(status(Some(own), None), 200, "{own}");
         }
-        assert_eq!(status(None, None), 200, "a probe in HTTP/1.0");
+        assert_eq!(status(None, None), 200, "an HTTP/1.0 probe");
         for other in [
             "elsewhere.example",
             "localhost.elsewhere.example",
@@ -143,7 +147,7 @@ mod tests {
     }
 
     #[test]
-    fn pages_of_other_sites_are_refused() {
+    fn rejects_cross_origin_requests() {
         assert_eq!(status(Some("localhost:8082"), Some("http://localhost:8082")), 200);
         assert_eq!(status(Some("localhost:8082"), Some("https://ops.example.org")), 200);
         for site in ["http://elsewhere.example", "http://localhost:3000", "null", "http://broker1.example.org:3000"] {
@@ -152,7 +156,7 @@ mod tests {
     }
 
     #[test]
-    fn a_whole_address_in_the_first_line_counts_too() {
+    fn validates_the_host_of_an_absolute_request_target() {
         let uri = "http://elsewhere.example/metrics".parse().unwrap();
         let headers = HeaderMap::from_iter([(HOST, "localhost".parse().unwrap())]);
         assert!(judge(&Names::default(), None, &uri, &headers).is_err());

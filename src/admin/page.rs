@@ -1,4 +1,4 @@
-//! A page of metrics in Prometheus text (exposition format 0.0.4).
+//! The Prometheus text exposition format, version 0.0.4.
 
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
@@ -6,89 +6,89 @@ use std::time::Duration;
 
 use logbus_broker::runtime::durations::Spread;
 
-/// Whoever has numbers to show.
+/// A source of metrics.
 pub trait MetricsSource: Send + Sync {
-    /// Puts the numbers of this moment on the page.
+    /// Adds the current values to the page.
     fn collect(&self, page: &mut Page);
 
-    /// The groups that are coordinated here: of each, one daemon tells the lag.
+    /// Returns the groups that this node coordinates. Each group's lag is reported only by its coordinator's daemon.
     fn groups(&self) -> Vec<String> {
         Vec::new()
     }
 
-    /// `node.id` of the broker that this is.
+    /// Returns the `node.id` of the local broker.
     fn broker_id(&self) -> Option<i32> {
         None
     }
 
-    /// The exporters whose names are wanted, too (`logbus.metrics.exporters`).
+    /// Returns the exporters whose metric names are also reported (`logbus.metrics.exporters`).
     fn exporters(&self) -> &[String] {
         &[]
     }
 }
 
-/// Sources in a row, each adding its own.
+/// Lets a closure act as a source.
 impl<F: Fn(&mut Page) + Send + Sync> MetricsSource for F {
     fn collect(&self, page: &mut Page) {
         self(page);
     }
 }
 
-/// How a metric moves.
+/// The type of a metric.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Kind {
-    /// Only up, until the process restarts.
+    /// A value that only increases until the process restarts.
     Counter,
-    /// Up and down.
+    /// A value that can increase and decrease.
     Gauge,
-    /// Quantiles of the last minute or two, with sum and count since the start.
+    /// Quantiles over the last one to two minutes, with the sum and count since startup.
     Summary,
-    /// Counts by limit, since the start.
+    /// Bucket counts since startup.
     Histogram,
-    /// A gauge that boards know by a name which Prometheus keeps for parts of histograms.
+    /// A gauge whose established name has a suffix that Prometheus reserves for histograms.
     Untyped,
 }
 
-/// A metric: its name, what it means, how it moves.
+/// The definition of a metric.
 #[derive(Clone, Copy, Debug)]
 pub struct Metric {
-    /// The name on the page.
+    /// The metric name.
     pub name: &'static str,
-    /// What it counts, in one line.
+    /// The one-line HELP text.
     pub help: &'static str,
-    /// How it moves.
+    /// The metric type.
     pub kind: Kind,
 }
 
-/// A constant a metric, and the list of all.
+/// Defines a constant for each metric, and `ALL`. `Metric` and `Kind` must be in scope.
 macro_rules! metrics {
     ($($id:ident $kind:ident $name:literal $help:literal;)*) => {
-        $(#[doc = $help] pub const $id: $crate::page::Metric =
-            $crate::page::Metric { name: $name, help: $help, kind: $crate::page::Kind::$kind };)*
+        $(#[doc = $help] pub const $id: Metric =
+            Metric { name: $name, help: $help, kind: Kind::$kind };)*
 
-        /// Every metric there is, by the order of the page.
-        pub const ALL: &[$crate::page::Metric] = &[$($id),*];
+        /// All metrics of this module, in output order.
+        pub const ALL: &[Metric] = &[$($id),*];
     };
 }
 pub(super) use metrics;
 
-/// Those that Kafka's own metrics have.
+/// The quantiles that Kafka's metrics report.
 const QUANTILES: [(&str, f64); 6] =
     [("0.5", 0.5), ("0.75", 0.75), ("0.95", 0.95), ("0.98", 0.98), ("0.99", 0.99), ("0.999", 0.999)];
 
-/// A page of metrics being written.
+/// The samples collected for one scrape.
 #[derive(Debug, Default)]
 pub struct Page {
     samples: BTreeMap<&'static str, String>,
 }
 
 impl Page {
-    /// Adds a value of `metric`, with labels by name. Counts above 2^53 lose their last digits, as in Prometheus itself.
+    /// Adds a sample of `metric` with the given labels. Values above 2^53 lose precision, as they do in Prometheus.
     pub fn add(&mut self, metric: &Metric, labels: &[(&str, &str)], value: f64) {
         self.sample(metric, "", labels, value);
     }
 
-    /// Adds a [`Kind::Summary`] in milliseconds: the quantiles of what came lately, and how much there was in all.
+    /// Adds a [`Kind::Summary`] in milliseconds: the quantiles of recent values, and the sum and count of all values.
     pub fn summary(&mut self, metric: &Metric, labels: &[(&str, &str)], lately: &Spread, all: &Spread) {
         let ms = |duration: Duration| duration.as_micros() as f64 / 1e3;
         for (text, quantile) in QUANTILES {
@@ -123,12 +123,13 @@ impl Page {
             line.push('"');
         }
         line.push_str(if labels.is_empty() { " " } else { "} " });
-        // Nearly all are whole, and there may be hundreds of thousands: fractions take several times as long to write.
+        // There may be hundreds of thousands of samples, nearly all integers, and formatting a float is several times
+        // slower.
         let whole = value as i64;
         let _ = if whole as f64 == value { writeln!(line, "{whole}") } else { writeln!(line, "{value}") };
     }
 
-    /// The page: every metric of the tables that has a value, with its help and type, in their order.
+    /// Renders every metric in `tables` that has samples, in order, with its HELP and TYPE lines.
     pub fn text(&self, tables: &[&[Metric]]) -> String {
         let mut out = String::new();
         for metric in tables.iter().copied().flatten() {
@@ -147,12 +148,12 @@ impl Page {
     }
 }
 
-/// Without the digits that a division by a thousand more would leave behind.
+/// Converts to seconds in one division, because a second one would add rounding noise.
 fn seconds(duration: Duration) -> f64 {
     duration.as_micros() as f64 / 1e6
 }
 
-/// Writes a label's value as the format wants it.
+/// Appends an escaped label value.
 fn escape(value: &str, line: &mut String) {
     if !value.contains(['\\', '"', '\n']) {
         return line.push_str(value);
@@ -164,16 +165,16 @@ fn escape(value: &str, line: &mut String) {
 mod tests {
     use super::*;
 
-    const BYTES: Metric = Metric { name: "bytes_total", help: "Bytes taken from producers.", kind: Kind::Counter };
+    const BYTES: Metric = Metric { name: "bytes_total", help: "Bytes received from producers.", kind: Kind::Counter };
 
     #[test]
-    fn values_stand_under_their_help_and_type() {
+    fn samples_follow_their_help_and_type_lines() {
         let mut page = Page::default();
         page.add(&BYTES, &[], 12.0);
         page.add(&BYTES, &[("topic", "a\"b")], 3.5);
         assert_eq!(
             page.text(&[&[BYTES]]),
-            "# HELP bytes_total Bytes taken from producers.\n\
+            "# HELP bytes_total Bytes received from producers.\n\
              # TYPE bytes_total counter\n\
              bytes_total 12\n\
              bytes_total{topic=\"a\\\"b\"} 3.5\n"

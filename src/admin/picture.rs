@@ -1,5 +1,8 @@
-//! The cluster as `top` sees it, for the page at `/` and for scripts: what is wrong, since when, and the command to run. It is
-//! watched while somebody asks, and for a few minutes after: a daemon that nobody looks at asks its cluster nothing.
+//! The cluster snapshot that `top` shows, for the web UI and for scripts: current problems, when they started, and the
+//! command to run next.
+//!
+//! The cluster is polled only while there are requests and for a few minutes afterwards, so an unused daemon puts no
+//! load on it.
 
 use std::convert::Infallible;
 use std::sync::{Arc, Weak};
@@ -26,21 +29,21 @@ use logbus_watch::looks::{look_forever, now_ms};
 use logbus_watch::parts::Part;
 use logbus_watch::{ClusterSource, Picture};
 
-/// Time between two looks.
+/// The poll interval.
 const INTERVAL: Duration = Duration::from_secs(1);
-/// How long the cluster is watched after the last question: rates and verdicts of a page that is loaded again are there at once.
+/// How long polling continues after the last request, so that a reloaded page has rates and verdicts immediately.
 const LINGERS: Duration = Duration::from_secs(300);
-/// How long the first answer may wait for the parts that matter.
+/// Maximum time that the first request waits for the essential parts of the snapshot.
 const FIRST_LOOK: Duration = Duration::from_secs(2);
 
-/// The cluster under watch.
+/// Polls the cluster on demand and publishes snapshots.
 pub(super) struct Watching {
     cluster: Cluster,
     picture: watch::Sender<Picture>,
     pace: watch::Sender<Duration>,
     asked: Mutex<Instant>,
     lookers: Mutex<JoinSet<()>>,
-    /// Whether the daemon ends: nobody is followed any more.
+    /// Whether the daemon is shutting down, which ends all event streams.
     ends: Arc<watch::Sender<bool>>,
 }
 
@@ -56,17 +59,17 @@ impl Watching {
         }
     }
 
-    /// The same cluster, watched by other eyes. Both end together.
+    /// Creates a watcher that polls through another client and shuts down together with this one.
     pub(super) fn beside(&self, cluster: Cluster) -> Watching {
         Watching { ends: Arc::clone(&self.ends), ..Watching::new(cluster) }
     }
 
-    /// Ends the answers that would go on for as long as somebody reads them.
+    /// Ends all open event streams.
     pub(super) fn end(&self) {
         self.ends.send_replace(true);
     }
 
-    /// The picture as it is and as it will be, once there is something in it.
+    /// Starts polling if necessary, and returns a receiver of snapshots once the first one has data.
     async fn see(self: &Arc<Self>) -> watch::Receiver<Picture> {
         *self.asked.lock() = Instant::now();
         self.begin();
@@ -75,7 +78,7 @@ impl Watching {
             let needed = [Part::Brokers, Part::Partitions, Part::Groups];
             needed.iter().all(|part| picture.seen.last(*part).or(failing(picture, *part)).is_some())
         };
-        // Who is silent holds nobody up: what is missing is said in the answer.
+        // Do not wait indefinitely for unresponsive nodes: the response lists what is missing.
         let _ = tokio::time::timeout(FIRST_LOOK, seen.wait_for(is_known)).await;
         self.picture.send_if_modified(|picture| {
             picture.now = picture.now.max(now_ms());
@@ -108,8 +111,8 @@ fn failing(picture: &Picture, part: Part) -> Option<i64> {
     picture.seen.failing(part).map(|since| since.at)
 }
 
-/// What `top` shows, as one document: what is wrong and since when, brokers, topics, groups and their lag, what changed. The
-/// first answer comes within seconds; rates are there after the second look.
+/// Returns the cluster snapshot that `top` shows: current problems, brokers, topics, groups and their lag, and recent
+/// events. The first response arrives within seconds, and rates are available after the second poll.
 #[utoipa::path(get, path = "/v3/clusters/{cluster_id}/picture", tag = "Cluster", params(ClusterPath),
     responses((status = 200, body = Resource<Document>), (status = 404, body = ErrorBody)))]
 pub(super) async fn get_picture(
@@ -123,8 +126,8 @@ pub(super) async fn get_picture(
     Ok(Json(Resource::new("KafkaClusterPicture", &cluster.only("picture"), document)))
 }
 
-/// What changes in the cluster, as server-sent events: those that are known, then each as it is seen. A client that comes back
-/// with `Last-Event-ID` gets what it missed.
+/// Streams cluster changes as server-sent events: first the known events, then new ones as they are observed. A client
+/// that reconnects with `Last-Event-ID` receives the events that it missed.
 #[utoipa::path(get, path = "/v3/clusters/{cluster_id}/events", tag = "Cluster", params(ClusterPath),
     responses((status = 200, body = document::Event, content_type = "text/event-stream"), (status = 404, body = ErrorBody)))]
 pub(super) async fn follow_events(
@@ -137,14 +140,14 @@ pub(super) async fn follow_events(
     enter(&state, &base, own(&path), Topics::None).await?;
     let last = headers.get("last-event-id").and_then(|id| id.to_str().ok()?.parse().ok()).unwrap_or(0);
     let seen = state.watching.see().await;
-    // Who is followed by a login that ends has to log in again.
+    // End the stream when the credentials expire, so that the client must authenticate again.
     let until = state.ends.map(|ends| u64::try_from(ends - TimestampMs::now()).unwrap_or(0));
     let until = until.map(|ms| tokio::time::Instant::now() + Duration::from_millis(ms));
     let follower = Follower { watching: Arc::clone(&state.watching), seen, last, until, waiting: Vec::new() };
     Ok(Sse::new(stream::unfold(follower, Follower::next)).keep_alive(KeepAlive::default()))
 }
 
-/// Waits for a moment; for ever where there is none.
+/// Sleeps until the deadline, or forever if there is none.
 async fn reach(moment: Option<tokio::time::Instant>) {
     match moment {
         Some(moment) => tokio::time::sleep_until(moment).await,
@@ -152,15 +155,15 @@ async fn reach(moment: Option<tokio::time::Instant>) {
     }
 }
 
-/// One who follows events.
+/// The state of one event stream.
 struct Follower {
     watching: Arc<Watching>,
     seen: watch::Receiver<Picture>,
-    /// When the last event happened that was sent; those of one look are sent together.
+    /// Timestamp of the last event sent. Events from the same poll are sent together.
     last: i64,
-    /// When the answer ends in any case.
+    /// The deadline of the stream.
     until: Option<tokio::time::Instant>,
-    /// Still to be sent, newest first.
+    /// Events not yet sent, newest first.
     waiting: Vec<Event>,
 }
 

@@ -1,4 +1,4 @@
-//! The process as Prometheus' client libraries describe it, from `/proc/self`; silent where there is none.
+//! The standard Prometheus process metrics, read from `/proc/self`. They are omitted if it is not available.
 
 use std::fs;
 
@@ -7,7 +7,7 @@ use super::page::Page;
 
 pub(super) fn collect(page: &mut Page) {
     if let Ok(entries) = fs::read_dir("/proc/self/fd") {
-        // The directory itself is open while it is counted.
+        // Do not count the descriptor that reads the directory.
         page.add(&metrics::OPEN_FDS, &[], entries.count().saturating_sub(1) as f64);
     }
     if let Ok(io) = fs::read_to_string("/proc/self/io") {
@@ -30,7 +30,7 @@ pub(super) fn collect(page: &mut Page) {
     }
 }
 
-/// The fields of `/proc/self/stat` that we show (proc_pid_stat(5)).
+/// The reported fields of `/proc/self/stat` (proc_pid_stat(5)).
 #[derive(Debug, PartialEq, Eq)]
 struct Numbers {
     cpu_ticks: u64,
@@ -41,9 +41,9 @@ struct Numbers {
 
 impl Numbers {
     fn parse(stat: &str) -> Option<Numbers> {
-        // The command's name is in brackets and may hold anything, brackets and spaces included.
+        // The command name is in parentheses and may itself contain parentheses and spaces.
         let fields: Vec<&str> = stat.rsplit_once(')')?.1.split_ascii_whitespace().collect();
-        // The first field after the name is number 3 of the manual page.
+        // The first field after the name is field 3 in the man page.
         let field = |n: usize| fields.get(n - 3)?.parse::<u64>().ok();
         Some(Numbers {
             cpu_ticks: field(14)? + field(15)?,

@@ -1,4 +1,4 @@
-//! Records sent over HTTP.
+//! The endpoint that produces records.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
@@ -21,15 +21,15 @@ use logbus_client::{Producer, ProducerConfig, ProducerRecord};
 use logbus_model::{TimestampMs, base64_decode};
 use logbus_ops::times::{parse_time, rfc3339};
 
-/// Records of a body at most: each has a line of the answer, a hundred times as long as the shortest record.
+/// Maximum number of records in a request. Each gets a response line a hundred times as long as the shortest record.
 const MOST: usize = 10_000;
-/// How long records are tried.
+/// The delivery timeout, including retries.
 const PATIENCE: Duration = Duration::from_secs(10);
 
-/// A record to send. Several may follow one another in a body; each has its own answer.
+/// A record to produce. A request body may contain several in sequence, and each gets its own result.
 #[derive(Debug, Deserialize, ToSchema)]
 pub(super) struct ProduceRequest {
-    /// The partition; by key, or any, when left out.
+    /// The partition. If omitted, it is chosen by the key, or arbitrarily without one.
     #[serde(default)]
     partition_id: Option<i32>,
     #[serde(default)]
@@ -38,16 +38,16 @@ pub(super) struct ProduceRequest {
     key: Option<Payload>,
     #[serde(default)]
     value: Option<Payload>,
-    /// RFC 3339; now when left out.
+    /// The timestamp in RFC 3339 format. Defaults to the current time.
     #[serde(default)]
     timestamp: Option<String>,
 }
 
-/// A header of a record to send.
+/// A header of a record to produce.
 #[derive(Debug, Deserialize, ToSchema)]
 pub(super) struct ProduceHeader {
     name: String,
-    /// In base64.
+    /// The base64-encoded value.
     #[serde(default)]
     value: Option<String>,
 }
@@ -57,13 +57,13 @@ pub(super) struct ProduceHeader {
 pub(super) struct Payload {
     #[serde(rename = "type")]
     kind: PayloadType,
-    /// Text for `STRING`, base64 for `BINARY`, anything for `JSON`; null for none.
+    /// Text for `STRING`, base64 for `BINARY`, or any JSON value for `JSON`. Null produces a null key or value.
     #[serde(default)]
     #[schema(value_type = serde_json::Value)]
     data: Option<Box<RawValue>>,
 }
 
-/// How a key or a value is written.
+/// The encoding of a key or a value.
 #[derive(Clone, Copy, Debug, Deserialize, Serialize, ToSchema)]
 #[serde(rename_all = "UPPERCASE")]
 pub(super) enum PayloadType {
@@ -72,31 +72,31 @@ pub(super) enum PayloadType {
     Binary,
 }
 
-/// Where a record is.
+/// The result of producing a record.
 #[derive(Debug, Serialize, ToSchema)]
 pub(super) struct ProduceData {
-    /// 200.
+    /// Always 200.
     error_code: i32,
     cluster_id: String,
     topic_name: String,
     partition_id: i32,
     offset: i64,
-    /// RFC 3339.
+    /// The timestamp in RFC 3339 format.
     timestamp: String,
     key: Option<SentPayload>,
     value: Option<SentPayload>,
 }
 
-/// What was sent of a key or a value.
+/// The type and size of a produced key or value.
 #[derive(Clone, Debug, Serialize, ToSchema)]
 pub(super) struct SentPayload {
     #[serde(rename = "type")]
     kind: PayloadType,
-    /// Bytes.
+    /// The size in bytes.
     size: usize,
 }
 
-/// A record ready to go.
+/// A decoded record, ready to send.
 struct Ready {
     partition: Option<i32>,
     timestamp: TimestampMs,
@@ -106,7 +106,7 @@ struct Ready {
 }
 
 fn from_base64(what: &str, text: &str) -> Answer<Vec<u8>> {
-    base64_decode(text).ok_or_else(|| Problem::bad_request(format!("{what} is no base64")))
+    base64_decode(text).ok_or_else(|| Problem::bad_request(format!("{what} is not valid base64")))
 }
 
 impl Payload {
@@ -115,10 +115,10 @@ impl Payload {
         let json = data.get();
         let text = || {
             serde_json::from_str::<String>(json)
-                .map_err(|_| Problem::bad_request(format!("the data of the {what} is no text, as its type wants it")))
+                .map_err(|_| Problem::bad_request(format!("the data of the {what} must be a string for this type")))
         };
         let bytes = match self.kind {
-            // As it was written: digits would be lost on the way through numbers.
+            // Keep the original text, because parsing numbers could lose digits.
             PayloadType::Json => json.as_bytes().to_vec(),
             PayloadType::String => text()?.into_bytes(),
             PayloadType::Binary => from_base64(&format!("the data of the {what}"), &text()?)?,
@@ -145,32 +145,32 @@ impl ProduceRequest {
     }
 }
 
-/// All records of a body, or none: one that cannot be read keeps the others from being sent.
+/// Parses all records in a body. If any record is invalid, none is sent.
 fn parse(body: &[u8]) -> Answer<Vec<Ready>> {
     let mut records = Vec::new();
     for record in serde_json::Deserializer::from_slice(body).into_iter::<&RawValue>() {
         if records.len() == MOST {
-            let text = format!("a body has {MOST} records at most: send it in parts");
+            let text = format!("the request has more than {MOST} records: split it into several requests");
             return Err(Problem::new(StatusCode::PAYLOAD_TOO_LARGE, 413, text));
         }
         let bad = |e: String| Problem::bad_request(format!("record {}: {e}", records.len()));
         let text = record.map_err(|e| bad(e.to_string()))?.get();
-        // An empty list would pass for a record of which everything is left out.
+        // serde would accept an empty array as a record with all fields omitted.
         if !text.starts_with('{') {
-            return Err(bad("it is no JSON object".to_owned()));
+            return Err(bad("expected a JSON object".to_owned()));
         }
         let record: ProduceRequest = serde_json::from_str(text).map_err(|e| bad(e.to_string()))?;
         records.push(record.into_ready()?);
     }
-    if records.is_empty() { Err(Problem::bad_request("the body has no record")) } else { Ok(records) }
+    if records.is_empty() { Err(Problem::bad_request("the request body contains no records")) } else { Ok(records) }
 }
 
-/// The partition and offset of each record, or why it was not taken.
+/// Produces the records, and returns the partition and offset or the error of each.
 async fn send(state: &AdminState, topic: &str, records: &[Ready]) -> Vec<Answer<(i32, i64)>> {
     let config = ProducerConfig {
-        // An id for each request would stay in the broker's memory for a day.
+        // A new producer id for each request would stay in the broker's memory for a day.
         idempotent: false,
-        // So that records keep their order, and the answers can be told apart by it.
+        // Preserves record order, which is how delivery reports are matched to records.
         max_in_flight: 1,
         linger: Duration::ZERO,
         delivery_timeout: PATIENCE,
@@ -179,7 +179,13 @@ async fn send(state: &AdminState, topic: &str, records: &[Ready]) -> Vec<Answer<
         ..ProducerConfig::default()
     };
     let mut producer = Producer::new(state.cluster.clone(), config);
-    let unknown = || Problem::new(StatusCode::GATEWAY_TIMEOUT, 50401, "the leader did not say what became of it");
+    let unknown = || {
+        Problem::new(
+            StatusCode::GATEWAY_TIMEOUT,
+            50401,
+            "the leader did not acknowledge the record in time; it may have been written",
+        )
+    };
     let mut outcomes: Vec<Answer<(i32, i64)>> = records.iter().map(|_| Err(unknown())).collect();
     let mut waiting: BTreeMap<i32, VecDeque<usize>> = BTreeMap::new();
     for (at, record) in records.iter().enumerate() {
@@ -198,7 +204,7 @@ async fn send(state: &AdminState, topic: &str, records: &[Ready]) -> Vec<Answer<
             Err(e) => outcomes[at] = Err(e.into()),
         }
     }
-    // What went wrong stands with the deliveries.
+    // Errors are reported with the deliveries.
     let _ = producer.flush().await;
     for delivery in producer.take_deliveries() {
         let queue = waiting.entry(delivery.partition).or_default();
@@ -211,7 +217,7 @@ async fn send(state: &AdminState, topic: &str, records: &[Ready]) -> Vec<Answer<
     outcomes
 }
 
-/// Sends records to a topic, and says where they are.
+/// Produces records to a topic, and returns their partitions and offsets.
 #[utoipa::path(post, path = "/v3/clusters/{cluster_id}/topics/{topic_name}/records", tag = "Records", params(TopicPath),
     request_body = ProduceRequest,
     responses((status = 200, body = ProduceData), (status = 400, body = ErrorBody), (status = 404, body = ErrorBody),
@@ -259,7 +265,7 @@ mod tests {
     }
 
     #[test]
-    fn values_are_text_json_as_written_or_base64() {
+    fn decodes_string_verbatim_json_and_base64_values() {
         let sent = |json: &str| value(json).unwrap().unwrap();
         assert_eq!(sent(r#"{"value":{"type":"STRING","data":"a\"b"}}"#), b"a\"b");
         assert_eq!(
@@ -271,7 +277,7 @@ mod tests {
     }
 
     #[test]
-    fn one_record_that_cannot_be_read_keeps_all_from_being_sent() {
+    fn one_invalid_record_rejects_the_whole_request() {
         let bad = [
             "",
             "[]",

@@ -1,4 +1,4 @@
-//! Clients that a quota holds: what they use of it, and how long they were asked to pause.
+//! Usage and throttle time metrics of clients that have a quota.
 
 use super::metrics;
 use super::page::Page;
@@ -6,7 +6,7 @@ use logbus_broker::Broker;
 use logbus_broker::runtime::quotas::{Reading, Resource};
 use logbus_model::SortRows as _;
 
-/// So many are on the page: those that use the most of what they may.
+/// Maximum number of clients to report. Those closest to their quota come first.
 const MOST: usize = 1_000;
 
 pub(super) fn collect(broker: &Broker, page: &mut Page) {
@@ -18,7 +18,7 @@ pub(super) fn collect(broker: &Broker, page: &mut Page) {
         let used = match resource {
             Resource::Produce | Resource::Fetch => Some(&metrics::QUOTA_BYTE_RATE),
             Resource::Request => Some(&metrics::QUOTA_REQUEST_TIME),
-            // The controller counts them.
+            // The controller tracks the mutation rate.
             Resource::Mutations => None,
         };
         if let Some(metric) = used {

@@ -1,4 +1,4 @@
-//! The records of a partition.
+//! Endpoints that read the records of a partition.
 
 use std::time::Duration;
 
@@ -18,35 +18,35 @@ use logbus_ops::OpsError;
 use logbus_ops::read::{self, Bounds, ReadRecord};
 use logbus_ops::times::rfc3339;
 
-/// Records of an answer where no number is given.
+/// Default number of records in a response.
 const LIMIT: usize = 100;
-/// Records of an answer at most.
+/// Maximum number of records in a response.
 const MOST: usize = 1_000;
-/// An answer ends with the record that reaches this.
+/// Soft limit on the bytes in a response. The record that reaches it is the last one.
 const BYTES: usize = 8 << 20;
-/// The longest wait for a leader.
+/// Maximum time to wait for the leader.
 const PATIENCE: Duration = Duration::from_secs(5);
 
-/// Which records.
+/// The range of records to read.
 #[derive(Debug, Deserialize, IntoParams)]
 #[into_params(parameter_in = Query)]
 pub(super) struct RecordsQuery {
-    /// Where to begin: `earliest`, `latest`, an offset, `-N` for the last N records, or a time such as
-    /// `2026-11-22T14:00:00Z` and `-1h`.
+    /// The start position: `earliest`, `latest`, an offset, `-N` for the last N records, or a time such as
+    /// `2026-11-22T14:00:00Z` or `-1h`.
     #[serde(default)]
     #[param(example = "earliest")]
     from: Option<String>,
-    /// So many records at most.
+    /// Maximum number of records to return.
     #[serde(default)]
     #[param(minimum = 1, maximum = 1000, default = 100)]
     limit: Option<usize>,
 }
 
-/// The record of a path.
+/// Path parameters of a record.
 #[derive(Debug, Deserialize, IntoParams)]
 #[into_params(parameter_in = Path)]
 pub(super) struct RecordPath {
-    /// Its offset.
+    /// The record's offset.
     offset: i64,
 }
 
@@ -57,10 +57,10 @@ pub(super) struct RecordData {
     topic_name: String,
     partition_id: i32,
     offset: i64,
-    /// RFC 3339.
+    /// The timestamp in RFC 3339 format.
     timestamp: String,
     key: Option<Content>,
-    /// Null where a compacted topic forgets the key.
+    /// The value, or null for a tombstone.
     value: Option<Content>,
     headers: Vec<RecordHeader>,
 }
@@ -72,7 +72,7 @@ pub(super) struct RecordHeader {
     value: Option<Content>,
 }
 
-/// Bytes, as text where they are UTF-8.
+/// Bytes, as text if they are valid UTF-8.
 #[derive(Debug, PartialEq, Eq, Serialize, ToSchema)]
 pub(super) struct Content {
     /// `STRING` for text, `BINARY` for base64.
@@ -122,7 +122,7 @@ async fn read(
     Ok((partition_place(&cluster, &at.0, at.1), read))
 }
 
-/// Records that are there, from any place on. `metadata.next` has those that follow.
+/// Lists existing records from a start position. `metadata.next` links to the next page.
 #[utoipa::path(get, path = "/v3/clusters/{cluster_id}/topics/{topic_name}/partitions/{partition_id}/records",
     tag = "Records", params(PartitionPath, RecordsQuery),
     responses((status = 200, body = Collection<RecordData>), (status = 400, body = ErrorBody),
@@ -138,7 +138,7 @@ pub(super) async fn list_records(
     let from = read::parse_start(from, TimestampMs::now().0).map_err(Problem::bad_request)?;
     let limit = query.limit.unwrap_or(LIMIT);
     if !(1..=MOST).contains(&limit) {
-        return Err(Problem::bad_request(format!("limit is {limit}: an answer has 1 to {MOST} records")));
+        return Err(Problem::bad_request(format!("invalid limit {limit}: must be between 1 and {MOST}")));
     }
     let (partition, read) = read(&state, &base, &path, from, limit).await?;
     let read = read?;
@@ -148,7 +148,7 @@ pub(super) async fn list_records(
     Ok(Json(if is_whole { records } else { records.followed_by(&format!("from={}&limit={limit}", read.next)) }))
 }
 
-/// The record at an offset.
+/// Returns the record at an offset.
 #[utoipa::path(get, path = "/v3/clusters/{cluster_id}/topics/{topic_name}/partitions/{partition_id}/records/{offset}",
     tag = "Records", params(PartitionPath, RecordPath),
     responses((status = 200, body = Resource<RecordData>), (status = 400, body = ErrorBody),
@@ -161,7 +161,7 @@ pub(super) async fn get_record(
 ) -> Answer<Json<Resource<RecordData>>> {
     let (Path(path), Path(RecordPath { offset })) = (path?, record?);
     if offset < 0 {
-        return Err(Problem::bad_request(format!("{offset} is no offset")));
+        return Err(Problem::bad_request(format!("invalid offset {offset}: must be 0 or greater")));
     }
     let (partition, read) = read(&state, &base, &path, StartAt::Offset(offset), 1).await?;
     let records = match read {
@@ -181,7 +181,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn bytes_that_are_no_text_are_marked() {
+    fn encodes_invalid_utf8_as_base64() {
         assert_eq!(Content::from("zwölf".as_bytes().to_vec()), Content { kind: "STRING", data: "zwölf".to_owned() });
         assert_eq!(Content::from(vec![0xff, 0]), Content { kind: "BINARY", data: "/wA=".to_owned() });
     }

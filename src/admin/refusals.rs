@@ -1,34 +1,35 @@
-//! What an answer may be that is no success: the statuses, the codes that come with each, and which routes give them. The
-//! document is made of this table, and a test holds `docs/rest.md` and the answers themselves against it.
+//! The error responses of the API: each status, its error codes, and the routes that can return it.
+//!
+//! The OpenAPI document is generated from this table, and tests check `docs/rest.md` and real responses against it.
 
 use utoipa::openapi::path::Operation;
 use utoipa::openapi::schema::{AllOfBuilder, ObjectBuilder, Type};
 use utoipa::openapi::{Content, Ref, RefOr, Required, Response, ResponseBuilder};
 
-/// A status that is no success.
+/// An HTTP error status.
 pub(super) struct Refusal {
     pub(super) status: u16,
-    /// Its name in the document.
+    /// The response name in the OpenAPI document.
     name: &'static str,
-    /// When it comes.
+    /// The description in the OpenAPI document.
     when: &'static str,
-    /// The values of `error_code`.
+    /// The possible values of `error_code`.
     pub(super) codes: &'static [i32],
 }
 
-/// All there are, but 405, which stands for a method that the document does not have.
+/// All error statuses except 405, which only undocumented methods return.
 pub(super) const ALL: &[Refusal] = &[
-    refusal(400, "BadRequest", "The request cannot be read, or the cluster refuses it.", &[400, 40002]),
-    refusal(401, "Unauthorized", "Nobody has logged in, or the login is refused.", &[401, 40101]),
-    refusal(403, "Forbidden", "Whoever asks may not, or a page of another site asks.", &[403, 40301]),
-    refusal(404, "NotFound", "Something of the path is not there.", &[404, 40402, 40403, 40405]),
-    refusal(409, "Conflict", "Things stand in the way, and are named.", &[409]),
-    refusal(413, "TooLarge", "The body is larger than 1 MiB, or a record than the topic takes.", &[413]),
+    refusal(400, "BadRequest", "The request is malformed, or the cluster rejected it.", &[400, 40002]),
+    refusal(401, "Unauthorized", "Credentials are missing, or authentication failed.", &[401, 40101]),
+    refusal(403, "Forbidden", "The caller is not authorized, or the request is cross-origin.", &[403, 40301]),
+    refusal(404, "NotFound", "A resource in the path does not exist.", &[404, 40402, 40403, 40405]),
+    refusal(409, "Conflict", "The request conflicts with the current state. The message lists the conflicts.", &[409]),
+    refusal(413, "TooLarge", "The body is larger than 1 MiB, or a record exceeds the topic's size limit.", &[413]),
     refusal(415, "NotJson", "The content type of the body is not JSON.", &[415]),
-    refusal(421, "Misdirected", "The request is for a host that this daemon is not.", &[421]),
-    refusal(500, "Fault", "A fault.", &[50002]),
-    refusal(503, "Unavailable", "Not now: try again.", &[503, 50003, 50301]),
-    refusal(504, "Late", "No answer in time. A change that was asked for may still be made.", &[50401]),
+    refusal(421, "Misdirected", "The host of the request is not allowed.", &[421]),
+    refusal(500, "Fault", "An internal error occurred.", &[50002]),
+    refusal(503, "Unavailable", "The cluster is temporarily unavailable. Retry the request.", &[503, 50003, 50301]),
+    refusal(504, "Late", "The request timed out. A requested change may still be applied.", &[50401]),
 ];
 
 const fn refusal(status: u16, name: &'static str, when: &'static str, codes: &'static [i32]) -> Refusal {
@@ -40,7 +41,7 @@ impl Refusal {
         operation.responses.responses.contains_key(&self.status.to_string())
     }
 
-    /// Whether a route may give it, beside those that its handler declares.
+    /// Returns whether a route can return this status even if its handler does not declare it.
     fn may_come(&self, path: &str, operation: &Operation, is_change: bool) -> bool {
         let asks_the_cluster = path.starts_with("/v3/");
         let takes_json = operation.request_body.is_some();
@@ -50,16 +51,16 @@ impl Refusal {
             401 => asks_the_cluster || path == "/metrics",
             503 | 504 => asks_the_cluster,
             400 | 404 => path.contains('{'),
-            // A change that was made before, where its answer is not kept.
+            // A retried change whose first response was too large to cache.
             409 => is_change,
             413 => takes_json,
-            // Where the body may be left out nobody asks what it is, and records are read whatever they are called.
+            // The content type is not checked for optional bodies or for produced records.
             415 => takes_json && is_required(operation) && !path.ends_with("/records"),
             _ => false,
         }
     }
 
-    /// As it stands in the document once, for all routes.
+    /// Builds the shared response component for the OpenAPI document.
     pub(super) fn response(&self) -> (String, RefOr<Response>) {
         let code = ObjectBuilder::new().schema_type(Type::Integer).enum_values(Some(self.codes.iter().copied()));
         let own = ObjectBuilder::new().property("error_code", code);
@@ -74,7 +75,7 @@ fn is_required(operation: &Operation) -> bool {
     matches!(&operation.request_body, Some(RefOr::T(body)) if body.required == Some(Required::True))
 }
 
-/// Has an operation name everything that it may answer.
+/// Adds every error response that an operation can return.
 pub(super) fn complete(path: &str, operation: &mut Operation, is_change: bool) {
     for refusal in ALL {
         if refusal.is_declared(operation) || refusal.may_come(path, operation, is_change) {
@@ -91,14 +92,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_page_for_people_has_every_status_and_code() {
+    fn rest_docs_list_every_status_and_code() {
         let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../docs/rest.md");
         let text = std::fs::read_to_string(path).unwrap();
         for refusal in ALL {
             let rows = || text.lines().filter(|line| line.starts_with(&format!("| {} |", refusal.status)));
             for code in refusal.codes {
                 let is_there = rows().any(|row| row.split(['|', ',', ' ']).any(|word| word == code.to_string()));
-                assert!(is_there, "the errors of docs/rest.md lack {} {code}", refusal.status);
+                assert!(is_there, "the error table in docs/rest.md is missing {} {code}", refusal.status);
             }
         }
     }

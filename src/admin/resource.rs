@@ -1,4 +1,4 @@
-//! What every resource of the API has in common: its kind, its place, links to what belongs to it.
+//! The parts that all API resources share: kind, URL and links to related resources.
 
 use std::convert::Infallible;
 use std::fmt::Write as _;
@@ -17,87 +17,87 @@ use utoipa::ToSchema;
 use super::Problem;
 use super::listen::Reached;
 
-/// A resource: kind and place, then its own fields.
+/// A resource: its kind and metadata, followed by its own fields.
 #[derive(Clone, Debug, Serialize, ToSchema)]
 pub(super) struct Resource<T> {
-    /// What it is, `KafkaTopic`.
+    /// The resource kind, such as `KafkaTopic`.
     kind: &'static str,
     metadata: Metadata,
     #[serde(flatten)]
     data: T,
 }
 
-/// Where a resource is found.
+/// The location of a resource.
 #[derive(Clone, Debug, Serialize, ToSchema)]
 #[schema(as = ResourceMetadata)]
 pub(super) struct Metadata {
-    /// Its URL.
+    /// The URL of the resource.
     #[serde(rename = "self")]
     pub link: String,
-    /// Its name, independent of where the API is served.
+    /// The resource name, which does not depend on where the API is served.
     #[serde(skip_serializing_if = "Option::is_none")]
     resource_name: Option<String>,
 }
 
-/// A list of resources. All come at once, and `next` is null, but of records.
+/// A list of resources. Only record lists are paginated; for all others `next` is null.
 #[derive(Clone, Debug, Serialize, ToSchema)]
 pub(super) struct Collection<T> {
-    /// What it is, `KafkaTopicList`.
+    /// The list kind, such as `KafkaTopicList`.
     kind: &'static str,
     metadata: CollectionMetadata,
     data: Vec<Resource<T>>,
 }
 
-/// Where a list is found.
+/// The location of a list.
 #[derive(Clone, Debug, Serialize, ToSchema)]
 #[schema(as = ResourceCollectionMetadata)]
 pub(super) struct CollectionMetadata {
-    /// Its URL.
+    /// The URL of the list.
     #[serde(rename = "self")]
     link: String,
     /// The URL of the next page.
     next: Option<String>,
 }
 
-/// A link to what belongs to a resource.
+/// A link to a related resource.
 #[derive(Clone, Debug, Serialize, ToSchema)]
 pub(super) struct Relationship {
-    /// The URL.
+    /// The URL of the related resource.
     related: String,
 }
 
 impl<T> Resource<T> {
-    /// `T` at a place.
+    /// Creates a resource at a path.
     pub(super) fn new(kind: &'static str, place: &Place, data: T) -> Resource<T> {
         let metadata = Metadata { link: place.url(), resource_name: Some(place.name()) };
         Resource { kind, metadata, data }
     }
 
-    /// `T` where a search finds it.
+    /// Creates a resource that is addressed by a filter URL and has no resource name.
     pub(super) fn found_at(kind: &'static str, link: String, data: T) -> Resource<T> {
         Resource { kind, metadata: Metadata { link, resource_name: None }, data }
     }
 
-    /// Its URL.
+    /// Returns the URL of the resource.
     pub(super) fn link(&self) -> &str {
         &self.metadata.link
     }
 }
 
 impl<T> Collection<T> {
-    /// A whole list.
+    /// Creates a complete list.
     pub(super) fn new(kind: &'static str, place: &Place, data: Vec<Resource<T>>) -> Collection<T> {
         Collection { kind, metadata: CollectionMetadata { link: place.url(), next: None }, data }
     }
 
-    /// A part of a list, with the query that has the next one.
+    /// Marks the list as one page, given the query string of the next page.
     pub(super) fn followed_by(mut self, query: &str) -> Collection<T> {
         self.metadata.next = Some(format!("{}?{query}", self.metadata.link));
         self
     }
 }
 
-/// A path of the API, from which the URL, the resource name and the links below are made.
+/// An API path, from which the URL, the resource name and related links are derived.
 #[derive(Clone, Debug)]
 pub(super) struct Place {
     base: String,
@@ -106,13 +106,14 @@ pub(super) struct Place {
 }
 
 impl Place {
-    /// The place of a cluster.
+    /// Returns the path of a cluster.
     pub(super) fn cluster(base: &Base, id: &str) -> Place {
         let root = Place { base: base.0.clone(), path: "/v3".to_owned(), name: "crn:///".to_owned() };
         root.child("clusters", "kafka", id)
     }
 
-    /// One of a list below this: `segment` as URLs say, `noun` as resource names say.
+    /// Returns the path of an item in a child collection. `segment` names the collection in URLs, and `noun` in
+    /// resource names.
     pub(super) fn child(&self, segment: &str, noun: &str, id: &str) -> Place {
         let slash = if self.name.ends_with('/') { "" } else { "/" };
         Place {
@@ -122,7 +123,7 @@ impl Place {
         }
     }
 
-    /// Something single below this.
+    /// Returns the path of a child that has no id.
     pub(super) fn only(&self, segment: &str) -> Place {
         Place {
             base: self.base.clone(),
@@ -131,17 +132,17 @@ impl Place {
         }
     }
 
-    /// A link to something below this.
+    /// Returns a link to a child.
     pub(super) fn below(&self, segment: &str) -> Relationship {
         Relationship { related: format!("{}/{segment}", self.url()) }
     }
 
-    /// A link to this.
+    /// Returns a link to this path.
     pub(super) fn related(&self) -> Relationship {
         Relationship { related: self.url() }
     }
 
-    /// The URL of a search here.
+    /// Returns the URL of this path with a query string.
     pub(super) fn found_by(&self, query: &[(&str, &str)]) -> String {
         let pairs: Vec<String> = query.iter().map(|(name, value)| format!("{name}={}", encoded(value))).collect();
         format!("{}?{}", self.url(), pairs.join("&"))
@@ -156,13 +157,13 @@ impl Place {
     }
 }
 
-/// The scheme and authority under which the caller reached us; links begin with it. Without a usable `Host` header
-/// links begin with the path.
+/// The scheme and authority that the caller used, which prefix all links. Without a valid `Host` header, links are only
+/// paths.
 #[derive(Clone, Debug)]
 pub(super) struct Base(String);
 
 impl Base {
-    /// The link of the list of clusters, which is below no cluster.
+    /// Returns the path of the cluster list.
     pub(super) fn clusters(&self) -> Place {
         Place { base: self.0.clone(), path: "/v3/clusters".to_owned(), name: String::new() }
     }
@@ -173,7 +174,7 @@ impl<S: Sync> FromRequestParts<S> for Base {
 
     async fn from_request_parts(parts: &mut Parts, _: &S) -> Result<Base, Infallible> {
         let host = parts.headers.get(HOST).and_then(|host| host.to_str().ok());
-        // What is echoed into links must be an authority and nothing else.
+        // The header is echoed into links, so accept only the characters of an authority.
         let sound = |h: &&str| h.len() <= 255 && h.bytes().all(|b| b.is_ascii_alphanumeric() || b"-._:[]".contains(&b));
         let is_tls = parts.extensions.get::<ConnectInfo<Reached>>().is_some_and(|info| info.0.is_tls);
         let scheme = if is_tls { "https" } else { "http" };
@@ -181,12 +182,12 @@ impl<S: Sync> FromRequestParts<S> for Base {
     }
 }
 
-/// What `validate_only` is where a change is worth a look first.
+/// The serde default of `validate_only` for changes that should be previewed first.
 pub(super) const fn yes() -> bool {
     true
 }
 
-/// A JSON body that may be left out.
+/// An optional JSON body.
 #[derive(Debug)]
 pub(super) struct Body<T>(pub T);
 
@@ -198,19 +199,23 @@ impl<S: Send + Sync, T: Default + DeserializeOwned> FromRequest<S> for Body<T> {
         if bytes.is_empty() {
             return Ok(Body(T::default()));
         }
-        // Where all fields may be left out, a list would pass for an object.
+        // serde would accept an array for a struct whose fields are all optional.
         if bytes.trim_ascii_start().starts_with(b"[") {
-            return Err(Problem::new(StatusCode::BAD_REQUEST, 400, "the body is a list, where an object is expected"));
+            return Err(Problem::new(
+                StatusCode::BAD_REQUEST,
+                400,
+                "the request body must be a JSON object, not an array",
+            ));
         }
         let Json(body) = Json::<Option<T>>::from_bytes(&bytes)?;
         Ok(Body(body.unwrap_or_default()))
     }
 }
 
-/// A path segment with everything but RFC 3986's unreserved characters escaped.
+/// Percent-encodes everything in a path segment except the unreserved characters of RFC 3986.
 fn encoded(segment: &str) -> String {
     let mut out = String::with_capacity(segment.len());
-    // As they are, they would stand for this place and the one above.
+    // Unescaped, these would mean the current and the parent path.
     let is_dots = matches!(segment, "." | "..");
     for byte in segment.bytes() {
         if !is_dots && (byte.is_ascii_alphanumeric() || b"-._~".contains(&byte)) {
@@ -228,7 +233,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn places_make_urls_and_names() {
+    fn builds_urls_and_resource_names() {
         let cluster = Place::cluster(&Base("http://h:8082".into()), "c1");
         let partition = cluster.child("topics", "topic", "t").child("partitions", "partition", "0");
         assert_eq!(partition.url(), "http://h:8082/v3/clusters/c1/topics/t/partitions/0");
@@ -248,7 +253,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_list_is_no_object_even_where_all_fields_may_be_left_out() {
+    async fn rejects_an_array_even_if_all_fields_are_optional() {
         #[derive(Debug, Default, PartialEq, serde::Deserialize)]
         #[serde(default)]
         struct Wish {

@@ -1,5 +1,7 @@
-//! A change that is asked for again because its answer was lost is made once. The client says that it is the same one, by a key
-//! of its own (`Idempotency-Key`): nothing else tells a second record from the first one sent again.
+//! Idempotent retries. A change that is resent after a lost response is applied only once.
+//!
+//! The client marks retries with an `Idempotency-Key` header, because nothing else distinguishes a resent record from a
+//! second, identical one.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -17,16 +19,16 @@ use super::{Caller, Problem};
 use logbus_model::Principal;
 
 const KEY: HeaderName = HeaderName::from_static("idempotency-key");
-/// Marks an answer that was given before.
+/// The header that marks a replayed response.
 const REPLAYED: HeaderName = HeaderName::from_static("idempotent-replayed");
 const LONGEST_KEY: usize = 200;
-/// Who has not come back by then has given up.
+/// How long a response is cached for retries.
 const KEPT_FOR: Duration = Duration::from_secs(600);
-/// Answers kept at most, and the longest of them.
+/// Maximum number of cached responses.
 const KEPT: usize = 1_000;
 const LONGEST: usize = 64 << 10;
 
-/// An answer as it is given again.
+/// A buffered response that can be replayed.
 #[derive(Clone)]
 struct Answered {
     status: StatusCode,
@@ -41,16 +43,17 @@ impl Answered {
         Some(Answered { status: parts.status, headers: parts.headers, body })
     }
 
-    /// What is kept of it.
+    /// Returns the response to cache for retries, if any.
     async fn kept(&self) -> Option<Answered> {
         if self.status.is_server_error() {
-            // What failed is worth another try.
+            // Do not cache server errors, so that a retry runs again.
             return None;
         }
         if self.body.len() <= LONGEST {
             return Some(self.clone());
         }
-        let text = "this was done before, and its answer was too long to be kept: look at what it changed";
+        let text = "the request was already processed, but its response was too large to replay: check the affected \
+             resources";
         Answered::read(Problem::new(StatusCode::CONFLICT, 409, text).into_response()).await
     }
 
@@ -59,10 +62,10 @@ impl Answered {
     }
 }
 
-/// Locked while the change is made, for those who ask for it meanwhile.
+/// The cached response for one key. Locked while the request runs, so that concurrent retries wait for it.
 type Place = Arc<tokio::sync::Mutex<Option<Answered>>>;
 
-/// The changes of the last minutes, by key, the oldest first.
+/// Recent responses by key, oldest first.
 #[derive(Default)]
 pub(super) struct Changes(Mutex<VecDeque<(String, Instant, Place)>>);
 
@@ -81,15 +84,16 @@ impl Changes {
     }
 }
 
-/// Gives the answer of the first request of the same client that had the same key, method and path.
+/// Replays the response to the first request with the same caller, key, method and path.
 pub(super) async fn once(State(changes): State<Arc<Changes>>, request: Request, next: Next) -> Response {
     let key = request.headers().get(KEY).filter(|_| request.method() != Method::GET).cloned();
     let Some(key) = key else { return next.run(request).await };
     let Some(key) = key.to_str().ok().filter(|key| (1..=LONGEST_KEY).contains(&key.len())) else {
-        return Problem::bad_request(format!("an Idempotency-Key has 1 to {LONGEST_KEY} characters")).into_response();
+        return Problem::bad_request(format!("the Idempotency-Key header must have 1 to {LONGEST_KEY} characters"))
+            .into_response();
     };
     let asker = request.extensions().get::<Caller>().and_then(|caller| caller.0.asker.as_ref());
-    // In quotes: whatever somebody is called, his key is none of another one's.
+    // Quote the principal, so that no name can make its keys collide with another caller's.
     let who = asker.map(|asker| {
         // Anonymous callers differ only by their address, and ACLs may depend on it.
         let host = (asker.principal == Principal::anonymous()).then(|| asker.peer.ip().to_canonical());
@@ -104,7 +108,7 @@ pub(super) async fn once(State(changes): State<Arc<Changes>>, request: Request, 
         return response;
     }
     let body = request.extensions().get::<BodyStatus>().cloned().unwrap_or_default();
-    // On its own: a client that gave up comes back for this very answer.
+    // Run in a separate task, so that the response is cached even if the client disconnects.
     let made = tokio::spawn(async move {
         let now = Answered::read(next.run(request).await).await?;
         // A request that never arrived in full changed nothing, so its retry must run.
@@ -122,7 +126,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_key_has_its_place_until_it_is_old_or_there_are_too_many() {
+    fn entries_are_evicted_by_age_and_by_count() {
         let (changes, start) = (Changes::default(), Instant::now());
         let first = changes.place("POST /a 1", start);
         assert!(Arc::ptr_eq(&first, &changes.place("POST /a 1", start + KEPT_FOR)));

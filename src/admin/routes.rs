@@ -1,4 +1,4 @@
-//! The routes by which a cluster is changed and looked into, beside those of [`super::router`], and their part of the document.
+//! The management routes that extend [`super::router`], and their part of the OpenAPI document.
 
 use axum::Router;
 use axum::routing::{get, patch, post, put};
@@ -12,7 +12,7 @@ use super::{
 const ASSIGNMENT: &str = "/clusters/{cluster_id}/consumer-groups/{consumer_group_id}/consumers/{consumer_id}\
     /assignments/{topic_name}/partitions/{partition_id}";
 
-/// The routes below `/v3`.
+/// Returns the routes below `/v3`.
 pub(super) fn router() -> Router<AdminState> {
     Router::new()
         .route("/clusters/{cluster_id}/topics/{topic_name}", patch(topics::update_topic))
@@ -89,7 +89,7 @@ pub(super) fn router() -> Router<AdminState> {
         )
         .route("/clusters/{cluster_id}/client-quotas", get(client_quotas::list_quotas))
         .route("/clusters/{cluster_id}/client-quotas:alter", post(client_quotas::alter_quotas))
-        // `super::actions` leads requests for `brokers/7:drain` and its like here.
+        // `super::actions` rewrites paths such as `brokers/7:drain` to these routes.
         .route("/clusters/{cluster_id}/~elect", post(elections::elect_leaders))
         .route("/clusters/{cluster_id}/brokers/{broker_id}/~drain", post(reassignments::drain_broker))
         .route(
@@ -99,7 +99,7 @@ pub(super) fn router() -> Router<AdminState> {
         .route("/clusters/{cluster_id}/transactions/{transactional_id}/~abort", post(transactions::abort_transaction))
 }
 
-/// The same routes, for the document.
+/// The same routes, for the OpenAPI document.
 #[derive(OpenApi)]
 #[openapi(paths(
     topics::update_topic,

@@ -1,4 +1,4 @@
-//! `/metrics`: everybody who has numbers is asked for them.
+//! The `/metrics` endpoint, which collects from all metrics sources.
 
 use axum::extract::State;
 use axum::http::StatusCode;
@@ -10,20 +10,20 @@ use super::page::{Metric, Page};
 use super::{AdminState, Caller, Problem, exporters, group_lag, kminion, metrics, process};
 use logbus_model::acl::Operation;
 
-/// In the order of the page.
+/// The metric tables, in output order.
 const TABLES: &[&[Metric]] = &[metrics::ALL, exporters::ALL];
 
-/// Prometheus text.
+/// Returns metrics in the Prometheus text format.
 #[utoipa::path(get, path = "/metrics", operation_id = "get_metrics", tag = "Metrics",
     responses((status = 200, body = String, content_type = "text/plain; version=0.0.4")))]
 pub(super) async fn serve(State(state): State<AdminState>, Caller(caller): Caller) -> Answer<impl IntoResponse> {
-    // All topics and groups stand on the page, as in the answers of Kafka that take this right.
+    // The metrics name every topic and group, like the Kafka responses that require Describe on the cluster.
     caller.check_right(Operation::Describe)?;
     let mut page = Page::default();
     page.add(&metrics::BUILD_INFO, &[("version", env!("CARGO_PKG_VERSION"))], 1.0);
     let (told, ()) = tokio::join!(kminion::ask(&state), group_lag::collect(&state, &mut page));
     told.iter().for_each(|told| kminion::tell(told, &mut page));
-    // With tens of thousands of partitions this takes a while, for which no request may wait: it has a thread of its own.
+    // This is slow with tens of thousands of partitions, so run it on a blocking thread where it cannot delay requests.
     let whole = tokio::task::spawn_blocking(move || {
         state.metrics.collect(&mut page);
         process::collect(&mut page);
@@ -39,7 +39,7 @@ mod tests {
     use crate::page::Kind;
 
     #[test]
-    fn names_are_unique_and_counters_say_total() {
+    fn names_are_unique_and_counters_end_in_total() {
         let all: Vec<&Metric> = TABLES.iter().copied().flatten().collect();
         for (i, metric) in all.iter().enumerate() {
             assert!(all[..i].iter().all(|m| m.name != metric.name), "{}", metric.name);

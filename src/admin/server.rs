@@ -1,4 +1,4 @@
-//! Serves HTTP/1 connections within limits of time and number. axum's own server has neither.
+//! An HTTP/1 server with timeouts and a connection limit, which axum's own server lacks.
 
 use std::convert::Infallible;
 use std::future::Future;
@@ -34,14 +34,14 @@ use super::listen::{Keys, Reached, shake_hands};
 /// How long a client may leave a response unread before the kernel closes the connection (`TCP_USER_TIMEOUT`).
 const SEND_TIMEOUT_MS: u32 = 60_000;
 
-/// What clients may take.
+/// Limits on client connections.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Limits {
     max_connections: usize,
     handshake_timeout: Duration,
-    /// Until a request head is complete, from the start of the connection or the end of the previous response.
+    /// Time allowed for a request head, from the start of the connection or the end of the previous response.
     head_timeout: Duration,
-    /// Until a request body is complete. It is below the time for a whole request, so that the error names the cause.
+    /// Time allowed for a request body. Shorter than the request timeout, so that the error names the cause.
     body_timeout: Duration,
 }
 
@@ -58,7 +58,7 @@ impl Limits {
     }
 }
 
-/// What every connection needs.
+/// State shared by all connections.
 #[derive(Clone)]
 struct Shared {
     router: Router,
@@ -108,7 +108,7 @@ impl Shared {
         let _ = rustix::net::sockopt::set_tcp_user_timeout(&stream, SEND_TIMEOUT_MS);
         let Some(keys) = self.keys.clone() else { return self.serve_http(stream, reached, slot).await };
         let limit = self.limits.handshake_timeout;
-        let late = |_| Err(format!("it did not finish the TLS handshake within {} s", limit.as_secs()));
+        let late = |_| Err(format!("the TLS handshake timed out after {} s", limit.as_secs()));
         match timeout(limit, shake_hands(stream, keys.config())).await.unwrap_or_else(late) {
             Ok(Some(stream)) => {
                 let chain = stream.get_ref().1.peer_certificates();
@@ -240,7 +240,9 @@ mod tests {
     async fn until_closed(mut stream: TcpStream) -> String {
         let mut received = Vec::new();
         // A reset closes it as well.
-        let _ = timeout(Duration::from_secs(120), stream.read_to_end(&mut received)).await.expect("it stays open");
+        let _ = timeout(Duration::from_secs(120), stream.read_to_end(&mut received))
+            .await
+            .expect("the connection is still open");
         String::from_utf8(received).unwrap()
     }
 

@@ -1,4 +1,4 @@
-//! Transactions, and what holds readers of committed records back.
+//! Endpoints for transactions and last stable offsets.
 
 use axum::Json;
 use axum::extract::Path;
@@ -16,13 +16,13 @@ use logbus_client::{At, Topics};
 use logbus_ops::times::rfc3339;
 use logbus_ops::transactions::{self, Described, HeldBack, ListFilter, Listed};
 
-/// The transactional id of a path.
+/// Path parameters of a transaction.
 #[derive(Debug, Deserialize, IntoParams)]
 #[into_params(parameter_in = Path)]
 pub(super) struct TransactionPath {
-    /// The cluster's id.
+    /// The cluster id.
     cluster_id: String,
-    /// `transactional.id`.
+    /// The `transactional.id`.
     transactional_id: String,
 }
 
@@ -37,7 +37,7 @@ pub(super) struct ListedTransactionData {
     coordinator: Relationship,
 }
 
-/// A transactional id as its coordinator knows it.
+/// A transactional id as described by its coordinator.
 #[derive(Debug, Serialize, ToSchema)]
 pub(super) struct TransactionData {
     cluster_id: String,
@@ -46,37 +46,38 @@ pub(super) struct TransactionData {
     producer_epoch: i16,
     /// `Ongoing`, `CompleteCommit`, …
     state: String,
-    /// `transaction.timeout.ms` of the producer.
+    /// The producer's `transaction.timeout.ms`.
     timeout_ms: i32,
-    /// When the open transaction began, in RFC 3339.
+    /// The start time of the open transaction, in RFC 3339 format.
     started: Option<String>,
     coordinator: Relationship,
     /// The partitions in the open transaction.
     partitions: Vec<Relationship>,
 }
 
-/// How far readers of committed records see, and why no further.
+/// The transaction, if any, that holds back a partition's last stable offset.
 #[derive(Debug, Serialize, ToSchema)]
 pub(super) struct LastStableOffsetData {
     cluster_id: String,
     topic_name: String,
     partition_id: i32,
-    /// The oldest open transaction of the partition; null while readers see everything.
+    /// The oldest open transaction on the partition, or null if the last stable offset equals the high watermark.
     held_back: Option<HeldBackData>,
 }
 
-/// What holds readers back.
+/// An open transaction that blocks `read_committed` consumers.
 #[derive(Debug, Serialize, ToSchema)]
 pub(super) struct HeldBackData {
-    /// Up to there readers of committed records see.
+    /// The offset up to which `read_committed` consumers can read.
     last_stable_offset: i64,
-    /// Where the others see to.
+    /// The offset up to which `read_uncommitted` consumers can read.
     high_watermark: i64,
-    /// Null if the transaction has ended meanwhile.
+    /// The producer id, or null if the transaction has just ended.
     producer_id: Option<i64>,
-    /// Null if no coordinator knows the transaction: it hangs, and nobody will end it.
+    /// The transactional id, or null if no coordinator knows the transaction. It is then hanging, and will not end by
+    /// itself.
     transactional_id: Option<String>,
-    /// Since when it is open, in RFC 3339.
+    /// The start time of the transaction, in RFC 3339 format.
     started: Option<String>,
     transaction: Option<Relationship>,
 }
@@ -102,7 +103,7 @@ fn resource(cluster: &Place, cluster_id: String, told: Described) -> Resource<Tr
     Resource::new("KafkaTransaction", &place, data)
 }
 
-/// Every transactional id, with the state of its last transaction.
+/// Lists transactional ids, with the state of the latest transaction of each.
 #[utoipa::path(get, path = "/v3/clusters/{cluster_id}/transactions", tag = "Transactions", params(ClusterPath),
     responses((status = 200, body = Collection<ListedTransactionData>), (status = 404, body = ErrorBody)))]
 pub(super) async fn list_transactions(
@@ -128,7 +129,7 @@ pub(super) async fn list_transactions(
     Ok(Json(Collection::new("KafkaTransactionList", &cluster.only("transactions"), list)))
 }
 
-/// A transactional id, and what is in its open transaction.
+/// Returns a transactional id and the partitions in its open transaction.
 #[utoipa::path(get, path = "/v3/clusters/{cluster_id}/transactions/{transactional_id}", tag = "Transactions",
     params(TransactionPath),
     responses((status = 200, body = Resource<TransactionData>), (status = 404, body = ErrorBody)))]
@@ -143,10 +144,10 @@ pub(super) async fn get_transaction(
     Ok(Json(resource(&cluster, path.cluster_id, described)))
 }
 
-/// Aborts the open transaction of an id. The producer that holds the id is fenced.
+/// Aborts the open transaction of a transactional id, and fences its producer.
 #[utoipa::path(post, path = "/v3/clusters/{cluster_id}/transactions/{transactional_id}:abort", tag = "Transactions",
     params(TransactionPath),
-    responses((status = 204, description = "It is aborted."), (status = 404, body = ErrorBody)))]
+    responses((status = 204, description = "The transaction was aborted."), (status = 404, body = ErrorBody)))]
 pub(super) async fn abort_transaction(
     Caller(state): Caller,
     base: Base,
@@ -154,13 +155,13 @@ pub(super) async fn abort_transaction(
 ) -> Answer<StatusCode> {
     let Path(path) = path?;
     enter(&state, &base, &path.cluster_id, Topics::None).await?;
-    // An id that nobody uses would come to be by this.
+    // Check that the id exists, because terminating an unknown id would create it.
     transactions::describe(&state.cluster, &path.transactional_id).await?;
     transactions::terminate(&state.cluster, &path.transactional_id).await?;
     Ok(StatusCode::NO_CONTENT)
 }
 
-/// What holds readers of committed records back in a partition, if anything does.
+/// Returns the open transaction, if any, that holds back a partition's last stable offset.
 #[utoipa::path(get,
     path = "/v3/clusters/{cluster_id}/topics/{topic_name}/partitions/{partition_id}/last-stable-offset",
     tag = "Transactions", params(PartitionPath),
@@ -176,7 +177,7 @@ pub(super) async fn last_stable_offset(
     let at = (path.topic_name.clone(), path.partition_id);
     let answer = transactions::held_back(&state.cluster, std::slice::from_ref(&at)).await?;
     if let Some(((topic, partition), refusal)) = answer.untold.into_iter().next() {
-        return Err(refusal.about(format!("{topic}-{partition} does not tell its last stable offset")).into());
+        return Err(refusal.about(format!("cannot get the last stable offset of {topic}-{partition}")).into());
     }
     let held = |held: HeldBack| HeldBackData {
         last_stable_offset: held.stable_offset,

@@ -1,4 +1,4 @@
-//! Users who log in by SCRAM: who there is, giving passwords and taking them away.
+//! Endpoints for SCRAM users and their credentials.
 
 use std::fmt;
 
@@ -17,27 +17,27 @@ use logbus_client::Topics;
 use logbus_model::{ErrorCode, ScramMechanism};
 use logbus_ops::scram::{self, Change, User};
 
-/// The user of a path.
+/// Path parameters of a user.
 #[derive(Debug, Deserialize, IntoParams)]
 #[into_params(parameter_in = Path)]
 pub(super) struct UserPath {
-    /// The cluster's id.
+    /// The cluster id.
     cluster_id: String,
-    /// The user's name.
+    /// The user name.
     #[param(example = "alice")]
     user_name: String,
 }
 
-/// The mechanism of a path.
+/// Path parameters of a credential.
 #[derive(Debug, Deserialize, IntoParams)]
 #[into_params(parameter_in = Path)]
 pub(super) struct MechanismPath {
-    /// How the user logs in.
+    /// The SCRAM mechanism.
     #[param(inline)]
     mechanism: Mechanism,
 }
 
-/// A mechanism that the cluster keeps passwords for.
+/// A SCRAM mechanism.
 #[derive(Clone, Copy, Debug, Deserialize, ToSchema)]
 pub(super) enum Mechanism {
     #[serde(rename = "SCRAM-SHA-256")]
@@ -60,32 +60,32 @@ impl From<Mechanism> for ScramMechanism {
 pub(super) struct UserData {
     cluster_id: String,
     user_name: String,
-    /// How the user may log in.
+    /// The user's SCRAM credentials.
     credentials: Vec<CredentialData>,
 }
 
-/// A password that the cluster knows, without anything secret.
+/// A SCRAM credential, without its secrets.
 #[derive(Debug, Serialize, ToSchema)]
 pub(super) struct CredentialData {
     /// `SCRAM-SHA-256` or `SCRAM-SHA-512`.
     mechanism: &'static str,
-    /// What it costs to guess.
+    /// The number of hash iterations.
     iterations: i32,
 }
 
-/// A password to give.
+/// A password to set.
 #[derive(Deserialize, ToSchema)]
 pub(super) struct SetPasswordRequest {
     #[schema(min_length = 1, format = "password")]
     password: String,
-    /// What it shall cost to guess.
+    /// The number of hash iterations. Higher values make the password harder to guess.
     #[serde(default)]
     #[schema(minimum = 4096, maximum = 16384, default = 4096)]
     iterations: Option<i32>,
 }
 
 impl fmt::Debug for SetPasswordRequest {
-    /// Without the password.
+    /// Omits the password.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("SetPasswordRequest").field("iterations", &self.iterations).finish_non_exhaustive()
     }
@@ -97,7 +97,7 @@ fn place(cluster: &Place, name: &str) -> Place {
 
 fn resource(cluster: &Place, cluster_id: &str, user: User) -> Answer<Resource<UserData>> {
     let place = place(cluster, &user.name);
-    let about = format!("cannot read the user {}", user.name);
+    let about = format!("cannot describe user {}", user.name);
     let known = user.credentials.map_err(|refusal| Problem::from(refusal.about(about)))?;
     let credential =
         |known: scram::Credential| CredentialData { mechanism: known.mechanism, iterations: known.iterations };
@@ -113,7 +113,7 @@ fn missing(name: &str) -> Problem {
     Problem::not_found(format!("User {name} cannot be found."))
 }
 
-/// The users who have a password in the cluster's metadata.
+/// Lists the users that have SCRAM credentials.
 #[utoipa::path(get, path = "/v3/clusters/{cluster_id}/users", tag = "User", params(ClusterPath),
     responses((status = 200, body = Collection<UserData>), (status = 404, body = ErrorBody)))]
 pub(super) async fn list_users(
@@ -128,7 +128,7 @@ pub(super) async fn list_users(
     Ok(Json(Collection::new("KafkaUserList", &cluster.only("users"), list)))
 }
 
-/// A user by the name.
+/// Returns a user.
 #[utoipa::path(get, path = "/v3/clusters/{cluster_id}/users/{user_name}", tag = "User", params(UserPath),
     responses((status = 200, body = Resource<UserData>), (status = 404, body = ErrorBody)))]
 pub(super) async fn get_user(
@@ -143,9 +143,9 @@ pub(super) async fn get_user(
     Ok(Json(resource(&cluster, &path.cluster_id, user)?))
 }
 
-/// Takes all passwords of a user away.
+/// Deletes all SCRAM credentials of a user.
 #[utoipa::path(delete, path = "/v3/clusters/{cluster_id}/users/{user_name}", tag = "User", params(UserPath),
-    responses((status = 204, description = "The user cannot log in any more."), (status = 404, body = ErrorBody)))]
+    responses((status = 204, description = "The user's credentials were deleted."), (status = 404, body = ErrorBody)))]
 pub(super) async fn delete_user(
     Caller(state): Caller,
     base: Base,
@@ -155,7 +155,7 @@ pub(super) async fn delete_user(
     enter(&state, &base, &path.cluster_id, Topics::None).await?;
     let users = scram::describe(&state.cluster, std::slice::from_ref(&path.user_name)).await?;
     let user = users.into_iter().next().ok_or_else(|| missing(&path.user_name))?;
-    let about = format!("cannot read the user {}", path.user_name);
+    let about = format!("cannot describe user {}", path.user_name);
     let known = user.credentials.map_err(|refusal| Problem::from(refusal.about(about)))?;
     let changes: Vec<Change> =
         known.iter().filter_map(|known| ScramMechanism::from_name(known.mechanism)).map(Change::Delete).collect();
@@ -163,10 +163,10 @@ pub(super) async fn delete_user(
     Ok(StatusCode::NO_CONTENT)
 }
 
-/// Gives a user a password, also one who has none yet.
+/// Sets a user's password for one mechanism, creating the user if necessary.
 #[utoipa::path(put, path = "/v3/clusters/{cluster_id}/users/{user_name}/credentials/{mechanism}", tag = "User",
     params(UserPath, MechanismPath), request_body = SetPasswordRequest,
-    responses((status = 204, description = "The user logs in by it."), (status = 400, body = ErrorBody),
+    responses((status = 204, description = "The password was set."), (status = 400, body = ErrorBody),
         (status = 404, body = ErrorBody)))]
 pub(super) async fn set_password(
     Caller(state): Caller,
@@ -183,7 +183,7 @@ pub(super) async fn set_password(
     let most = ScramMechanism::MAX_ITERATIONS;
     if !(ScramMechanism::MIN_ITERATIONS..=most).contains(&iterations) {
         let least = ScramMechanism::MIN_ITERATIONS;
-        return Err(Problem::bad_request(format!("iterations is {iterations}: it goes from {least} to {most}")));
+        return Err(Problem::bad_request(format!("iterations must be between {least} and {most}, not {iterations}")));
     }
     enter(&state, &base, &path.cluster_id, Topics::None).await?;
     let change = Change::Set { mechanism: mechanism.into(), iterations, password: body.password.into_bytes() };
@@ -191,10 +191,10 @@ pub(super) async fn set_password(
     Ok(StatusCode::NO_CONTENT)
 }
 
-/// Takes the password of one mechanism away.
+/// Deletes a user's credential for one mechanism.
 #[utoipa::path(delete, path = "/v3/clusters/{cluster_id}/users/{user_name}/credentials/{mechanism}", tag = "User",
     params(UserPath, MechanismPath),
-    responses((status = 204, description = "The user does not log in by it any more."),
+    responses((status = 204, description = "The credential was deleted."),
         (status = 404, body = ErrorBody)))]
 pub(super) async fn delete_password(
     Caller(state): Caller,

@@ -1,5 +1,5 @@
-//! The page at `/`: for the rest of the team, who have a browser and no terminal. Three files in the binary and nothing from
-//! elsewhere, so that it works in a closed network. It only looks.
+//! The read-only web UI at `/`. Its three files are embedded in the binary and load nothing external, so it works in an
+//! air-gapped network.
 
 use axum::Router;
 use axum::http::header::{CACHE_CONTROL, CONTENT_SECURITY_POLICY, CONTENT_TYPE, X_CONTENT_TYPE_OPTIONS};
@@ -8,7 +8,7 @@ use axum::routing::get;
 
 use super::AdminState;
 
-/// Scripts, styles and data of this daemon alone: what a topic is called cannot make the page do anything else.
+/// Allows only the daemon's own scripts, styles and data, so that a crafted topic name cannot inject anything.
 const POLICY: &str = "default-src 'none'; script-src 'self'; style-src 'self'; connect-src 'self'; img-src 'self' data:; \
                       base-uri 'none'; form-action 'none'; frame-ancestors 'none'";
 
@@ -25,7 +25,7 @@ fn served(kind: &'static str, text: &'static str) -> impl IntoResponse {
         (CONTENT_TYPE, kind),
         (CONTENT_SECURITY_POLICY, POLICY),
         (X_CONTENT_TYPE_OPTIONS, "nosniff"),
-        // Another version of the daemon has another page.
+        // The files change with the daemon's version.
         (CACHE_CONTROL, "no-cache"),
     ];
     (headers, text)

@@ -1,15 +1,15 @@
-// The cluster as `logbus top` sees it, drawn from /v3/clusters/{id}/picture twice a second. The address says what is shown, so
-// that a link shows somebody else the same. Everything that a cluster says becomes text, never markup.
+// The web UI: renders the snapshot of `logbus top`, polled from /v3/clusters/{id}/picture twice a second. The URL identifies the
+// view, so links can be shared. All data from the cluster is inserted as text, never as markup.
 
-const EVERY_MS = 500;
+const POLL_INTERVAL_MS = 500;
 const TABS = { "": "Overview", groups: "Groups", topics: "Topics", partitions: "Partitions", brokers: "Brokers", events: "Events" };
 const EMPTY = "-";
 
 let cluster = "";
 let picture = null;
-let silentSince = null;
+let unreachableSince = null;
 
-// Cells and words, as the tools have them.
+// Formatting, consistent with the command-line tools.
 
 function make(tag, attributes = {}, ...children) {
   const node = document.createElement(tag);
@@ -50,8 +50,8 @@ function duration(ms) {
 
 function line(values) {
   if (values.length < 2) return EMPTY;
-  const [width, height, most] = [120, 20, Math.max(...values, 1)];
-  const points = values.map((v, i) => `${((i * width) / (values.length - 1)).toFixed(1)},${(height - 1 - (v * (height - 2)) / most).toFixed(1)}`);
+  const [width, height, max] = [120, 20, Math.max(...values, 1)];
+  const points = values.map((v, i) => `${((i * width) / (values.length - 1)).toFixed(1)},${(height - 1 - (v * (height - 2)) / max).toFixed(1)}`);
   const svg = document.createElementNS("http://www.w3.org/2000/svg", "svg");
   svg.setAttribute("width", width);
   svg.setAttribute("height", height);
@@ -63,25 +63,25 @@ function line(values) {
   return svg;
 }
 
-// A column is [title, cell of a row, class].
-function table(columns, rows, nothing) {
-  if (rows.length === 0) return make("p", { class: "dim" }, nothing);
+// A column is [title, function from a row to its cell, CSS class].
+function table(columns, rows, emptyText) {
+  if (rows.length === 0) return make("p", { class: "dim" }, emptyText);
   const head = columns.map(([title, , kind]) => make("th", { class: kind, scope: "col" }, title));
-  const row = (of) => make("tr", {}, columns.map(([, cell, kind]) => make("td", { class: kind }, cell(of))));
+  const row = (item) => make("tr", {}, columns.map(([, cell, kind]) => make("td", { class: kind }, cell(item))));
   return make("div", { class: "scroll" }, make("table", {}, make("thead", {}, make("tr", {}, head)), make("tbody", {}, rows.map(row))));
 }
 
 const link = (path, text) => make("a", { href: `#/${path.map(encodeURIComponent).join("/")}` }, text);
 const marked = (level, text) => make("span", { class: level }, text);
 
-// The views.
+// Views.
 
 function findings() {
   const found = picture.findings.map((f) =>
     make("li", { class: f.level },
       make("strong", {}, f.cause),
       f.effects.length > 0 ? make("span", {}, `: ${f.effects.join(", ")}`) : null,
-      make("div", { class: "dim" }, "more: ", make("code", {}, f.next))));
+      make("div", { class: "dim" }, "Details: ", make("code", {}, f.next))));
   const missing = picture.missing.filter((text) => !picture.findings.some((f) => text.startsWith(f.cause)));
   found.push(...missing.map((text) => make("li", { class: "not_known" }, make("span", {}, text))));
   return found.length > 0 ? make("ul", { class: "findings" }, found) : null;
@@ -95,14 +95,14 @@ const groups = (rows) => table([
   ["In/s", (g) => known(g.records_in_per_second, rate), "number"],
   ["Out/s", (g) => known(g.records_out_per_second, rate), "number"],
   ["Drains in", (g) => known(g.drains_in_ms, duration), "number"],
-  ["Last minutes", (g) => line(g.lags)],
+  ["Lag trend", (g) => line(g.lags)],
   ["Verdict", (g) => marked(g.level, g.verdict)],
 ], rows, "No consumer groups.");
 
 const events = (rows) => table([
   ["Time", (e) => clock(e.at), "text"],
-  ["What changed", (e) => marked(e.is_bad ? "fail" : "", e.text)],
-], rows, "Nothing has changed since this daemon watches.");
+  ["Event", (e) => marked(e.is_bad ? "fail" : "", e.text)],
+], rows, "No events since the admin daemon started polling.");
 
 const topics = (rows) => table([
   ["Topic", (t) => link(["topics", t.topic_name], t.topic_name)],
@@ -119,18 +119,18 @@ const partitions = (rows) => table([
   ["Leader", (p) => known(p.leader, String), "number"],
   ["Replicas", (p) => p.replicas.join(", ")],
   ["Out of sync", (p) => p.out_of_sync.join(", ") || EMPTY],
-  ["Being made", (p) => p.being_made.join(", ") || EMPTY],
+  ["Adding", (p) => p.being_made.join(", ") || EMPTY],
   ["State", (p) => marked(p.level, p.state)],
-], rows, "Every partition has its leader and all replicas in sync, and none is on the move.");
+], rows, "No partitions are offline, under-replicated or being reassigned.");
 
 const brokers = (rows) => table([
   ["Broker", (b) => `${b.broker_id}${b.is_controller ? " (controller)" : ""}`],
   ["Address", (b) => b.endpoint, "text"],
   ["Rack", (b) => b.rack ?? EMPTY],
-  ["Leads", (b) => count(b.leaders), "number"],
+  ["Leaders", (b) => count(b.leaders), "number"],
   ["Replicas", (b) => count(b.replicas), "number"],
   ["Out of sync", (b) => count(b.replicas_out_of_sync), "number"],
-  ["Logs", (b) => known(b.log_bytes, bytes), "number"],
+  ["Log size", (b) => known(b.log_bytes, bytes), "number"],
   ["Disk", (b) => known(b.disk_used, percent), "number"],
   ["State", (b) => marked(b.level, b.since ? `${b.state} since ${clock(b.since)}` : b.state)],
 ], rows, "No brokers.");
@@ -141,8 +141,8 @@ const lagging = () => [...picture.groups].sort(by((g) => g.lag_ms ?? g.lag));
 const VIEWS = {
   "": () => [
     findings(),
-    make("h2", {}, "Groups that lag most"), groups(lagging().slice(0, 10)),
-    make("h2", {}, "Lately"), events(picture.events.slice(0, 10)),
+    make("h2", {}, "Groups with the highest lag"), groups(lagging().slice(0, 10)),
+    make("h2", {}, "Recent events"), events(picture.events.slice(0, 10)),
   ],
   groups: () => [groups(lagging())],
   topics: () => [topics(picture.topics)],
@@ -151,7 +151,7 @@ const VIEWS = {
   events: () => [events(picture.events)],
 };
 
-// Who looks, as an Authorization header. The browser forgets it with the tab.
+// Credentials, stored as an Authorization header in session storage until the tab is closed.
 
 const LOGIN = "login";
 
@@ -159,7 +159,7 @@ class NotLoggedIn extends Error {}
 
 const basic = (user, password) => `Basic ${btoa(String.fromCharCode(...new TextEncoder().encode(`${user}:${password}`)))}`;
 
-function askForLogin(why) {
+function showLoginForm(message) {
   const field = (label, attributes) => make("label", {}, label, make("input", attributes));
   const form = make("form", { class: "login" },
     field("User", { name: "user", autocomplete: "username", autofocus: true }),
@@ -173,42 +173,42 @@ function askForLogin(why) {
     sessionStorage.setItem(LOGIN, token ? `Bearer ${token}` : basic(given.get("user"), given.get("password")));
     location.reload();
   });
-  const refused = sessionStorage.getItem(LOGIN) ? [make("p", { class: "fail" }, why)] : [];
+  const refused = sessionStorage.getItem(LOGIN) ? [make("p", { class: "fail" }, message)] : [];
   sessionStorage.removeItem(LOGIN);
-  leave.hidden = true;
+  logout.hidden = true;
   document.getElementById("verdict").className = "";
   document.getElementById("verdict").replaceChildren("Log in to see the cluster");
   for (const id of ["facts", "tabs"]) document.getElementById(id).replaceChildren();
   document.getElementById("view").replaceChildren(...refused, form);
 }
 
-const leave = document.getElementById("leave");
-leave.hidden = !sessionStorage.getItem(LOGIN);
-leave.addEventListener("click", () => {
+const logout = document.getElementById("leave");
+logout.hidden = !sessionStorage.getItem(LOGIN);
+logout.addEventListener("click", () => {
   sessionStorage.removeItem(LOGIN);
   location.reload();
 });
 
-// What is asked for by itself: a group's partitions, a partition's records.
+// Data that is fetched on demand: a group's partitions and a partition's records.
 
 async function request(path) {
-  // By the second header the daemon knows that it is asked by this page, which has a form for logins.
+  // X-Requested-With tells the daemon not to trigger the browser's password prompt, because this page has its own form.
   const headers = { accept: "application/json", "x-requested-with": "page" };
   const login = sessionStorage.getItem(LOGIN);
   if (login) headers.authorization = login;
-  const answer = await fetch(path, { headers });
-  document.getElementById("anonymous").hidden = !answer.headers.has("logbus-principal");
-  const body = await answer.json().catch(() => ({}));
-  const why = body.message ?? `${answer.status} ${answer.statusText}`;
-  if (answer.status === 401) throw new NotLoggedIn(why);
-  if (!answer.ok) throw new Error(why);
+  const response = await fetch(path, { headers });
+  document.getElementById("anonymous").hidden = !response.headers.has("logbus-principal");
+  const body = await response.json().catch(() => ({}));
+  const message = body.message ?? `${response.status} ${response.statusText}`;
+  if (response.status === 401) throw new NotLoggedIn(message);
+  if (!response.ok) throw new Error(message);
   return body;
 }
 
-const ask = (path) => request(`/v3/clusters/${encodeURIComponent(cluster)}${path}`);
+const clusterRequest = (path) => request(`/v3/clusters/${encodeURIComponent(cluster)}${path}`);
 
 async function group(id) {
-  const told = await ask(`/consumer-groups/${encodeURIComponent(id)}/lags`);
+  const lags = await clusterRequest(`/consumer-groups/${encodeURIComponent(id)}/lags`);
   const row = picture.groups.filter((g) => g.consumer_group_id === id);
   return [groups(row), make("h2", {}, "Partitions"), table([
     ["Partition", (p) => link(["topics", p.topic_name, String(p.partition_id)], `${p.topic_name}-${p.partition_id}`)],
@@ -216,7 +216,7 @@ async function group(id) {
     ["End", (p) => count(p.log_end_offset), "number"],
     ["Lag", (p) => count(p.lag), "number"],
     ["Client", (p) => p.client_id || EMPTY],
-  ], told.data, "It has committed nothing, and nothing waits for it.")];
+  ], lags.data, "The group has no committed offsets and no lag.")];
 }
 
 async function topic(name, partition, query) {
@@ -237,7 +237,7 @@ async function topic(name, partition, query) {
   const head = [topics(row ? [row] : []), make("h2", {}, "Records"), choose];
   const path = `/topics/${encodeURIComponent(name)}/partitions/${at}/records?limit=100&from=${encodeURIComponent(from)}`;
   try {
-    const records = (await ask(path)).data;
+    const records = (await clusterRequest(path)).data;
     const text = (part) => known(part, ({ type, data }) => (type === "STRING" ? data : `base64: ${data}`));
     return [...head, table([
       ["Offset", (r) => String(r.offset), "number"],
@@ -245,33 +245,33 @@ async function topic(name, partition, query) {
       ["Key", (r) => text(r.key), "text"],
       ["Value", (r) => text(r.value), "text"],
       ["Headers", (r) => r.headers.map((h) => `${h.name}=${text(h.value)}`).join("\n") || EMPTY, "text"],
-    ], records, "No records there.")];
-  } catch (refused) {
-    return [...head, make("p", { class: "fail" }, refused.message)];
+    ], records, "No records at this position.")];
+  } catch (error) {
+    return [...head, make("p", { class: "fail" }, error.message)];
   }
 }
 
-// Drawing.
+// Rendering.
 
-function place() {
+function route() {
   const [path, query] = location.hash.replace(/^#\/?/, "").split("?");
   return { parts: path.split("/").map(decodeURIComponent), query: new URLSearchParams(query ?? "") };
 }
 
 function verdict() {
-  if (silentSince) return ["fail", `This daemon does not answer since ${clock(silentSince)}: what follows was known then`];
-  const wrong = picture.findings.length;
-  if (wrong > 0) return [picture.level, plural(wrong, "thing is wrong", "things are wrong")];
-  if (picture.level === "ok") return ["ok", "All is well"];
-  if (picture.level === "not_known") return ["not_known", "Not all is known"];
+  if (unreachableSince) return ["fail", `The admin daemon has been unreachable since ${clock(unreachableSince)}: showing the last known state`];
+  const problems = picture.findings.length;
+  if (problems > 0) return [picture.level, plural(problems, "problem", "problems")];
+  if (picture.level === "ok") return ["ok", "Healthy"];
+  if (picture.level === "not_known") return ["not_known", "Status unknown"];
   const behind = picture.totals.groups_behind;
-  return [picture.level, behind > 0 ? plural(behind, "group does not keep up", "groups do not keep up") : "Look at what is marked"];
+  return [picture.level, behind > 0 ? plural(behind, "group is falling behind", "groups are falling behind") : "Check the highlighted items"];
 }
 
 function drawHeader() {
   const [level, words] = verdict();
   const shown = document.getElementById("verdict");
-  // Read aloud when it changes, not each second.
+  // Update only on a change, so that screen readers do not announce every refresh.
   if (shown.textContent !== words) shown.replaceChildren(words);
   shown.className = level;
   document.title = `${level === "ok" ? "" : "! "}logbus ${cluster}`;
@@ -282,46 +282,46 @@ function drawHeader() {
     `in ${known(totals.records_in_per_second, rate)}/s`, `out ${known(totals.records_out_per_second, rate)}/s`, clock(picture.at),
   ];
   document.getElementById("facts").replaceChildren(facts.join(" · "));
-  const [first] = place().parts;
+  const [first] = route().parts;
   const tab = ([path, title]) => make("a", { href: `#/${path}`, "aria-current": path === first && "page" }, title);
   document.getElementById("tabs").replaceChildren(...Object.entries(TABS).map(tab));
 }
 
 async function drawView() {
-  const asked = location.hash;
-  const { parts: [first, name, partition], query } = place();
+  const requestedHash = location.hash;
+  const { parts: [first, name, partition], query } = route();
   let nodes;
   try {
     if (first === "groups" && name) nodes = await group(name);
     else if (first === "topics" && name) nodes = await topic(name, partition, query);
     else nodes = (VIEWS[first] ?? VIEWS[""])();
-  } catch (refused) {
-    nodes = [make("p", { class: "fail" }, refused.message)];
+  } catch (error) {
+    nodes = [make("p", { class: "fail" }, error.message)];
   }
-  // Somebody may have gone on while it was asked for.
-  if (location.hash === asked) document.getElementById("view").replaceChildren(...nodes.filter(Boolean));
+  // The user may have navigated away during the request.
+  if (location.hash === requestedHash) document.getElementById("view").replaceChildren(...nodes.filter(Boolean));
 }
 
-async function look() {
+async function poll() {
   try {
     if (!cluster) cluster = (await request("/v3/clusters")).data[0].cluster_id;
-    picture = await ask("/picture");
-    silentSince = null;
-  } catch (unheard) {
-    if (unheard instanceof NotLoggedIn) {
+    picture = await clusterRequest("/picture");
+    unreachableSince = null;
+  } catch (error) {
+    if (error instanceof NotLoggedIn) {
       picture = null;
-      askForLogin(unheard.message);
+      showLoginForm(error.message);
       return;
     }
-    silentSince ??= new Date().toISOString();
-    if (!picture) document.getElementById("verdict").replaceChildren(`No answer: ${unheard.message}`);
+    unreachableSince ??= new Date().toISOString();
+    if (!picture) document.getElementById("verdict").replaceChildren(`Cannot load the cluster status: ${error.message}`);
   }
   if (picture) {
     drawHeader();
-    // A form that somebody fills in, and records that somebody reads, stay as they are.
-    if (!place().parts[1]) await drawView();
+    // Do not redraw detail views, where the user may be filling in a form or reading records.
+    if (!route().parts[1]) await drawView();
   }
-  setTimeout(look, EVERY_MS);
+  setTimeout(poll, POLL_INTERVAL_MS);
 }
 
 addEventListener("hashchange", () => {
@@ -329,5 +329,5 @@ addEventListener("hashchange", () => {
   drawHeader();
   drawView();
 });
-await look();
-if (picture && place().parts[1]) await drawView();
+await poll();
+if (picture && route().parts[1]) await drawView();
