@@ -1,4 +1,4 @@
-//! A broker's settings as the broker reads them: every text checked once, typed from then on.
+//! Typed broker config. Every value is parsed and validated once.
 
 use std::collections::{BTreeMap, HashMap};
 use std::fmt;
@@ -20,16 +20,16 @@ mod listeners;
 mod placeholders;
 mod problems;
 
-/// What a node does in its cluster.
+/// A role in `process.roles`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Role {
-    /// Holds partitions and answers clients.
+    /// Stores partitions and serves clients.
     Broker,
-    /// Votes on the metadata log.
+    /// Takes part in the metadata quorum.
     Controller,
 }
 
-/// What a node is when nobody says otherwise: a lone broker and controller on the loopback address.
+/// Defaults for a standalone node: a combined broker and controller on the loopback address.
 const STANDALONE: &[(&str, &str)] = &[
     ("process.roles", "broker,controller"),
     ("node.id", "1"),
@@ -43,21 +43,22 @@ const STANDALONE: &[(&str, &str)] = &[
     ("share.coordinator.state.topic.min.isr", "1"),
 ];
 
-/// A broker's settings: file and overrides below, what was set while running above. Cheap to clone; never changes.
+/// A broker's config: the static config (file and overrides) with the dynamic configs applied. Immutable and cheap to
+/// clone.
 #[derive(Clone)]
 pub struct BrokerConfig {
     inner: Arc<Inner>,
 }
 
 impl fmt::Debug for BrokerConfig {
-    /// Names only: values may be secrets.
+    /// Prints only the names, because values may be secrets.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_tuple("BrokerConfig").field(&self.inner.file.values.keys()).finish()
     }
 }
 
 struct Inner {
-    /// Where each value comes from, best first: this broker's dynamic settings, the cluster's, the file's.
+    /// The config sources, in order of precedence: per-broker dynamic, cluster-wide dynamic, and the file.
     dynamic_broker: Layer,
     dynamic_cluster: Layer,
     file: Layer,
@@ -69,21 +70,22 @@ struct Inner {
 }
 
 impl BrokerConfig {
-    /// The settings with no file at all: one node, data in `./logbus-data`, Kafka on 127.0.0.1:9092, admin on
-    /// 127.0.0.1:8082.
+    /// Returns the config used without a file: one node with data in `./logbus-data`, a listener on 127.0.0.1:9092 and
+    /// the admin daemon on 127.0.0.1:8082.
     pub fn standalone() -> BrokerConfig {
-        let (config, _) =
-            BrokerConfig::from_properties(&Properties::new()).expect("the standalone layer is legal; a test holds it");
+        let (config, _) = BrokerConfig::from_properties(&Properties::new())
+            .expect("a test checks that the standalone defaults are valid");
         config
     }
 
-    /// Checks the settings of a file, overrides already set in it.
+    /// Parses and validates a config file to which any overrides have already been applied.
     ///
-    /// A file with `process.roles` is Kafka's own and gets Kafka's defaults, but for `log.dirs`: never `/tmp`. One
-    /// without is laid over the standalone layer. Placeholders are resolved with the config providers that the file declares.
+    /// A file with `process.roles` is treated as a Kafka config and gets Kafka's defaults, except that `log.dirs` never
+    /// defaults to `/tmp`. A file without it gets the standalone defaults. Placeholders are resolved with the config
+    /// providers that the file declares.
     ///
     /// # Errors
-    /// The first setting that cannot be.
+    /// Returns the first invalid setting.
     pub fn from_properties(properties: &Properties) -> Result<(BrokerConfig, Vec<Warning>), ConfigError> {
         let mut file: BTreeMap<String, String> =
             properties.iter().map(|(name, value)| (name.to_owned(), value.to_owned())).collect();
@@ -103,11 +105,12 @@ impl BrokerConfig {
         Ok((config.map_err(|error| file.hide_value(error))?, warnings))
     }
 
-    /// These settings with the dynamic ones of the metadata log over them: the cluster's default, then this broker's.
+    /// Returns this config with the dynamic configs from the metadata log applied: first the cluster-wide defaults,
+    /// then this broker's.
     ///
     /// # Errors
-    /// A dynamic value that cannot be. The controller checks values before it records them, so the caller may keep
-    /// what it had and say so.
+    /// Fails if a dynamic value is invalid. The controller validates values before it stores them, so the caller can
+    /// log the error and keep its previous config.
     pub fn with_dynamic<'a>(
         &self,
         cluster: impl IntoIterator<Item = (&'a str, &'a str)>,
@@ -156,7 +159,8 @@ impl BrokerConfig {
         Ok(config)
     }
 
-    /// Relations between settings that would make a broker fail later: Kafka's, and two that it only warns of.
+    /// Validates constraints between settings that would otherwise make the broker fail later: those that Kafka
+    /// enforces, and two that it only warns about.
     fn check(&self) -> Result<(), ConfigError> {
         relations::check(self)?;
         self.check_controller_listeners()?;
@@ -177,26 +181,26 @@ impl BrokerConfig {
         Ok(())
     }
 
-    /// The value of a setting of the table; `None` where Kafka has null.
+    /// Returns the value of a known setting, or `None` where Kafka has null.
     pub fn value(&self, name: &str) -> Option<&Value> {
         self.inner.values.get(name)
     }
 
-    /// A setting of any name as the file gives it, those of the table and those of plugins alike.
+    /// Returns the unparsed value of any setting that is set, including unknown ones such as those of plugins.
     pub fn raw(&self, name: &str) -> Option<&str> {
         let layers = [&self.inner.dynamic_broker, &self.inner.dynamic_cluster, &self.inner.file];
         layers.into_iter().find_map(|layer| layer.values.get(name)).map(String::as_str)
     }
 
-    /// A setting as it holds for a listener: `listener.name.NAME.SETTING` goes before the setting itself. `None` where nobody
-    /// chose it and Kafka has no default.
+    /// Returns a setting's value for a listener. `listener.name.NAME.SETTING` takes precedence over the plain setting.
+    /// Returns `None` if it is not set and Kafka has no default.
     pub fn of_listener(&self, listener: &str, name: &str) -> Option<&str> {
         let own = format!("listener.name.{}.{name}", listener.to_ascii_lowercase());
         self.raw(&own).or_else(|| self.raw(name)).or_else(|| table::find(Scope::Broker, name)?.default)
     }
 
-    /// A whole number that somebody chose. None where it is Kafka's default, also where a file repeats that: then logbus does
-    /// what suits the machine.
+    /// Returns an integer setting if it differs from Kafka's default. For the default, even if the file repeats it,
+    /// returns `None` so that logbus can pick a value that suits the machine.
     pub fn chosen(&self, name: &str) -> Option<u32> {
         let default = table::find(Scope::Broker, name)?.default;
         self.raw(name).map(str::trim).filter(|text| Some(*text) != default)?.parse().ok()
@@ -213,7 +217,7 @@ impl BrokerConfig {
 }
 
 impl Inner {
-    /// `broker.id` stands in for `node.id` and the other way round.
+    /// Makes `broker.id` and `node.id` aliases of each other.
     fn unify_ids(&mut self) -> Result<(), ConfigError> {
         let id = |name: &str| match self.values.get(name) {
             Some(Value::Int(id)) if *id >= 0 => Some(*id),
@@ -222,7 +226,7 @@ impl Inner {
         match (id("node.id"), id("broker.id")) {
             (Some(node), Some(broker)) if node != broker => Err(ConfigError::TwoIds { node, broker }),
             (Some(id), _) | (None, Some(id)) => {
-                // Both names are described as set, as Kafka does.
+                // DescribeConfigs reports both names as set, as in Kafka.
                 for name in ["node.id", "broker.id"] {
                     self.values.insert(name, Value::Int(id));
                     self.file.values.insert(name.to_owned(), id.to_string());

@@ -1,4 +1,4 @@
-//! The answers of DescribeConfigs: every setting with its value and where the value comes from.
+//! Builds DescribeConfigs entries: each setting with its value and source.
 
 use super::broker::BrokerConfig;
 use super::providers::has_placeholder;
@@ -7,7 +7,7 @@ use super::table;
 use super::topic::inherited;
 use super::value::Value;
 
-/// Where a value comes from; the number is the one DescribeConfigs sends (`ConfigSource`).
+/// The source of a value. The discriminant is the `ConfigSource` id in DescribeConfigs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[allow(missing_docs)]
 pub enum Source {
@@ -20,7 +20,7 @@ pub enum Source {
     Group = 8,
 }
 
-/// Rates that Kafka knows only as dynamic settings: they are listed when they are set.
+/// Throttle rates that Kafka supports only as dynamic configs. They are listed only when set.
 const ONLY_DYNAMIC: [&str; 3] = [
     "leader.replication.throttled.rate",
     "follower.replication.throttled.rate",
@@ -34,34 +34,34 @@ pub struct ConfigEntry {
     pub name: String,
     /// The value as text; `None` for null and for secrets.
     pub value: Option<String>,
-    /// Where the value comes from.
+    /// The source of the value.
     pub source: Source,
     /// Whether the value is a secret.
     pub is_sensitive: bool,
     /// Whether the value is the built-in default.
     pub is_default: bool,
-    /// Whether only a restart changes it.
+    /// Whether changing it requires a restart.
     pub read_only: bool,
-    /// Its type; `None` for names that no row has.
+    /// The type, or `None` for an unknown setting.
     pub kind: Option<Type>,
-    /// One sentence, for those who ask for documentation.
+    /// The description, returned when the request includes documentation.
     pub doc: Option<&'static str>,
-    /// Every value that could apply, best first.
+    /// All values that could apply, in order of precedence.
     pub synonyms: Vec<Synonym>,
 }
 
-/// A value that applies, or would if a better one went.
+/// A value that applies, or would apply if those with higher precedence were removed.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Synonym {
     /// The name under which it is set.
     pub name: String,
     /// The value; `None` for secrets.
     pub value: Option<String>,
-    /// Where it is set.
+    /// The source of the value.
     pub source: Source,
 }
 
-/// A topic's settings over the broker's (`ConfigHelper.createTopicConfigEntry`).
+/// Describes a topic's config, with the broker's values as defaults (`ConfigHelper.createTopicConfigEntry`).
 pub fn describe_topic<'a>(
     broker: &BrokerConfig,
     overrides: impl IntoIterator<Item = (&'a str, &'a str)>,
@@ -71,7 +71,7 @@ pub fn describe_topic<'a>(
     describe_owned(Scope::Topic, Source::Topic, &overrides, below, |setting| inherited(broker, setting.name))
 }
 
-/// A group's settings over the broker's.
+/// Describes a group's config, with the broker's values as defaults.
 pub fn describe_group<'a>(
     broker: &BrokerConfig,
     overrides: impl IntoIterator<Item = (&'a str, &'a str)>,
@@ -87,7 +87,7 @@ pub fn describe_group<'a>(
     })
 }
 
-/// The settings of a client metrics subscription.
+/// Describes the config of a client metrics subscription.
 pub fn describe_client_metrics<'a>(overrides: impl IntoIterator<Item = (&'a str, &'a str)>) -> Vec<ConfigEntry> {
     let overrides: Vec<(&str, &str)> = overrides.into_iter().collect();
     let below = |setting: &Setting| default_synonym(setting).into_iter().collect();
@@ -96,7 +96,7 @@ pub fn describe_client_metrics<'a>(overrides: impl IntoIterator<Item = (&'a str,
     })
 }
 
-/// A broker's settings. `for_all` answers for the cluster-wide default: only what is set there.
+/// Describes a broker's config. With `for_all`, describes only the settings that have a cluster-wide default.
 pub fn describe_broker(broker: &BrokerConfig, for_all: bool) -> Vec<ConfigEntry> {
     if for_all {
         let set = broker.layer(Source::DynamicDefaultBroker);
@@ -121,7 +121,7 @@ pub fn describe_broker(broker: &BrokerConfig, for_all: bool) -> Vec<ConfigEntry>
 
 fn broker_entry(broker: &BrokerConfig, name: &str, for_all: bool) -> ConfigEntry {
     let setting = table::find(Scope::Broker, table::listener_base_name(name).unwrap_or(name));
-    // What nobody knows may be a secret.
+    // An unknown setting may be a secret.
     let is_sensitive = setting.is_none_or(Setting::is_sensitive);
     let mut synonyms = synonyms_of_broker(broker, name);
     if is_sensitive {
@@ -187,15 +187,16 @@ fn describe_owned(
         .collect()
 }
 
-/// Kafka's list of values for a broker's setting (`ConfigHelper.configSynonyms`): all names by layer, without what comes
-/// before the first entry under the name itself.
+/// Returns the synonyms of a broker setting in order of precedence (`ConfigHelper.configSynonyms`). As in Kafka,
+/// entries before the first one with the setting's own name are dropped.
 fn synonyms_of_broker(broker: &BrokerConfig, name: &str) -> Vec<Synonym> {
     let names = table::broker_synonyms(name);
     let mut synonyms = Vec::new();
     for source in [Source::DynamicBroker, Source::DynamicDefaultBroker, Source::StaticBroker] {
         for name in &names {
             if let Some(value) = broker.layer(source).get(name) {
-                // What a dynamic placeholder resolves to is never shown: it could name any secret of the broker.
+                // Never show the resolved value of a dynamic placeholder: it could refer to any of the broker's
+                // secrets.
                 let value = broker.dynamic_template(source, name).unwrap_or(value);
                 synonyms.push(Synonym { name: name.clone(), value: Some(value.clone()), source });
             }
@@ -227,7 +228,7 @@ mod tests {
     }
 
     #[test]
-    fn a_topics_value_carries_the_chain_it_won_against() {
+    fn topic_value_lists_its_synonyms_in_order_of_precedence() {
         let broker = broker("log.segment.bytes=2097152");
         let e = entry(describe_topic(&broker, [("segment.bytes", "1048576")]), "segment.bytes");
         assert_eq!((e.value.as_deref(), e.source), (Some("1048576"), Source::Topic));
@@ -243,7 +244,7 @@ mod tests {
     }
 
     #[test]
-    fn every_setting_is_listed_with_type_and_sentence_and_internal_ones_only_when_set() {
+    fn lists_every_setting_with_type_and_doc_and_internal_ones_only_when_set() {
         let entries = describe_topic(&BrokerConfig::standalone(), []);
         assert_eq!(entries.len(), 37);
         assert!(entries.iter().all(|e| e.kind.is_some() && e.doc.is_some() && e.is_default));
@@ -271,7 +272,7 @@ mod tests {
     }
 
     #[test]
-    fn a_groups_setting_falls_back_to_the_brokers() {
+    fn group_setting_falls_back_to_the_broker() {
         let broker = broker("group.consumer.session.timeout.ms=50000");
         let e = entry(describe_group(&broker, []), "consumer.session.timeout.ms");
         assert_eq!((e.value.as_deref(), e.source), (Some("50000"), Source::StaticBroker));

@@ -1,23 +1,40 @@
-//! `docs/settings.md`, written from the table.
+//! Generates `docs/settings.md` from the config table.
 
 use std::fmt::Write as _;
 
 use super::setting::{Importance, Scope, Setting, Update};
 use super::table;
+use super::validate::{ConfigRefusal, validate_broker_config};
 
-/// The text of `docs/settings.md`. The repository's copy is checked by a test; `UPDATE_GOLDEN=1` rewrites it.
+const INTRODUCTION: &str = "\
+# Configuration reference
+
+This page is generated from `src/config/table`; do not edit it.
+
+Names, types and defaults match Apache Kafka 4.4. logbus adds `log.cache.bytes`, `log.retention.disk.usage.percent` and
+the settings that start with `logbus.`.
+
+Without a config file, or with one that does not set `process.roles`, logbus runs as a single node with `node.id=1`,
+`process.roles=broker,controller`, `listeners=PLAINTEXT://127.0.0.1:9092`, `log.dirs=./logbus-data` and a replication
+factor of 1 for internal topics.
+
+A description in **bold** marks a setting of high importance. *No effect* marks a setting that logbus accepts only so that
+existing Kafka configs work unchanged. If the config file contains one, the node logs a warning at startup.
+
+| Update mode | How to change the setting |
+|---|---|
+| restart | Edit the config file and restart the node. |
+| restart (dynamic in Kafka) | Edit the config file and restart the node. logbus rejects a dynamic change of `listeners` or \
+`listener.security.protocol.map`. For the other settings, it stores the dynamic value but never applies it. |
+| per-listener | Set it at run time for one broker, with the prefix `listener.name.NAME.`. |
+| per-broker | Set it at run time for one broker. |
+| cluster-wide | Set it at run time for one broker, or as the default for all brokers. |
+| dynamic | Set it at run time on the topic, group or subscription. |
+";
+
+/// Returns the content of `docs/settings.md`. A test checks the committed copy, and `UPDATE_GOLDEN=1` rewrites it.
 pub fn settings_markdown() -> String {
-    let mut out = String::from(
-        "# Settings\n\n\
-         Written from the table in `src/config/table`; do not edit. Names, types and defaults are Apache Kafka 4.4's, but for\n\
-         the few that begin with `logbus.` or are marked as logbus' own.\n\n\
-         - **Change** says how a broker's setting changes: *restart*, *per broker* (dynamic, one broker at a time) or *cluster*\n  \
-         (dynamic, for one broker or for all).\n\
-         - *No effect* marks settings that are accepted so that Kafka's files work as they are, and named in a warning at start.\n\
-         - Without a file, or with one that has no `process.roles`, a node starts alone: `node.id=1`,\n  \
-         `process.roles=broker,controller`, `listeners=PLAINTEXT://127.0.0.1:9092`, `log.dirs=./logbus-data`, internal topics\n  \
-         with one replica.\n",
-    );
+    let mut out = String::from(INTRODUCTION);
     for (scope, heading) in [
         (Scope::Broker, "Node"),
         (Scope::Topic, "Topic"),
@@ -28,46 +45,61 @@ pub fn settings_markdown() -> String {
             let title = if scope == Scope::Broker { format!("{heading}: {theme}") } else { (*heading).to_owned() };
             let _ = write!(
                 out,
-                "\n## {title}\n\n| Setting | Type | Default | Legal | Change | |\n|---|---|---|---|---|---|\n"
+                "\n## {title}\n\n| Name | Type | Default | Valid values | Update mode | Description |\n\
+                 |---|---|---|---|---|---|\n"
             );
             for setting in rows.iter().filter(|setting| !setting.internal) {
-                row(&mut out, scope, setting);
+                write_row(&mut out, scope, setting);
             }
         }
     }
     out
 }
 
-fn row(out: &mut String, scope: Scope, setting: &Setting) {
+/// Returns how a setting can be changed in logbus. [`Setting::update`] is Kafka's mode, which can promise more.
+fn update_mode(scope: Scope, setting: &Setting) -> &'static str {
+    if setting.ignored || setting.awaits.is_some() {
+        return "-";
+    }
+    if scope != Scope::Broker {
+        return "dynamic";
+    }
+    let rejection = validate_broker_config(setting.name, setting.default.unwrap_or_default(), false).err();
+    let needs_restart = rejection == Some(ConfigRefusal::Listeners) || table::STARTUP_ONLY.contains(&setting.name);
+    match setting.update {
+        Update::ReadOnly => "restart",
+        _ if needs_restart => "restart (dynamic in Kafka)",
+        _ if matches!(rejection, Some(ConfigRefusal::NeedsListener(_))) => "per-listener",
+        Update::PerBroker => "per-broker",
+        Update::ClusterWide => "cluster-wide",
+    }
+}
+
+fn write_row(out: &mut String, scope: Scope, setting: &Setting) {
     let default = match (setting.default, setting.required) {
         (Some(""), _) => "empty".to_owned(),
         (Some(text), _) => format!("`{text}`"),
-        (None, true) => "must be set".to_owned(),
+        (None, true) => "required".to_owned(),
         (None, false) => "-".to_owned(),
     };
-    let change = match (scope, setting.update) {
-        (Scope::Broker, Update::ReadOnly) => "restart",
-        (Scope::Broker, Update::PerBroker) => "per broker",
-        _ => "cluster",
-    };
-    let change = if scope == Scope::Broker { change } else { "any time" };
+    let mode = update_mode(scope, setting);
     let mut doc = setting.doc.replace('|', "\\|");
     if setting.importance == Importance::High {
         doc = format!("**{doc}**");
     }
     if let Some(synonym) = setting.synonym {
-        let _ = write!(doc, " Falls back to `{synonym}`.");
+        let _ = write!(doc, " Defaults to the broker's `{synonym}`.");
     }
     if setting.ignored {
         doc.push_str(" *No effect.*");
     }
-    if let Some(what) = setting.awaits {
-        let _ = write!(doc, " *No effect before {what} are served.*");
+    if let Some(feature) = setting.awaits {
+        let _ = write!(doc, " *No effect: logbus does not support {feature} yet.*");
     }
-    let legal = setting.valid.to_string();
-    let legal = if legal.is_empty() { "-".to_owned() } else { format!("`{legal}`") };
+    let valid = setting.valid.to_string();
+    let valid = if valid.is_empty() { "-".to_owned() } else { format!("`{valid}`") };
     let kind = setting.kind.name().to_ascii_lowercase();
-    let _ = writeln!(out, "| `{}` | {kind} | {default} | {legal} | {change} | {doc} |", setting.name);
+    let _ = writeln!(out, "| `{}` | {kind} | {default} | {valid} | {mode} | {doc} |", setting.name);
 }
 
 #[cfg(test)]
@@ -75,7 +107,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_committed_page_is_fresh() {
+    fn committed_settings_page_is_up_to_date() {
         let path = concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/settings.md");
         let fresh = settings_markdown();
         if std::env::var_os("UPDATE_GOLDEN").is_some() {
@@ -83,5 +115,18 @@ mod tests {
         }
         let committed = std::fs::read_to_string(path).unwrap_or_default();
         assert!(committed == fresh, "docs/settings.md is stale: run UPDATE_GOLDEN=1 cargo test settings");
+    }
+
+    #[test]
+    fn update_mode_shows_what_logbus_applies_at_run_time() {
+        let mode = |name: &str| update_mode(Scope::Broker, table::find(Scope::Broker, name).unwrap());
+        for name in table::STARTUP_ONLY.iter().copied().chain(["listeners", "listener.security.protocol.map"]) {
+            assert_eq!(mode(name), "restart (dynamic in Kafka)", "{name}");
+        }
+        assert_eq!(mode("node.id"), "restart");
+        assert_eq!(mode("ssl.keystore.location"), "per-listener");
+        assert_eq!(mode("ssl.client.auth"), "per-broker");
+        assert_eq!(mode("log.retention.ms"), "cluster-wide");
+        assert_eq!(mode("num.io.threads"), "-");
     }
 }

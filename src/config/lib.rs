@@ -1,10 +1,11 @@
-//! The one table of settings; everything else about a setting is derived from it.
+//! The config table, from which everything else about a setting is derived.
 //!
-//! [`table`] has a row a setting: name, type, default, legal values, scope, how it may change, one sentence. From the
-//! rows come the broker's typed view ([`BrokerConfig`]), a topic's ([`TopicConfig`]), the answers of DescribeConfigs
-//! ([`describe`]), the checks of AlterConfigs ([`validate_topic_config`] and its kin) and `docs/settings.md`.
-//! Texts come in and typed values go out. The only I/O is that of [`Providers`] and [`system_property`], which read the
-//! environment and the files that placeholders name.
+//! [`table`] has one row per setting: name, type, default, valid values, scope, update mode and description. The rows
+//! define the typed configs ([`BrokerConfig`], [`TopicConfig`]), DescribeConfigs responses ([`describe`]), AlterConfigs
+//! validation ([`validate_topic_config`] and related functions) and `docs/settings.md`.
+//!
+//! The only I/O is in [`Providers`] and [`system_property`], which read the environment and the files that placeholders
+//! refer to.
 
 mod broker;
 pub mod describe;

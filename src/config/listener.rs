@@ -1,9 +1,9 @@
-//! `NAME://host:port`: where a node listens, and what it tells others.
+//! Listener addresses of the form `NAME://host:port`.
 
 use std::fmt;
 use std::net::IpAddr;
 
-/// What a connection speaks below Kafka's frames.
+/// The security protocol of a listener.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 #[allow(missing_docs)]
 pub enum SecurityProtocol {
@@ -14,7 +14,7 @@ pub enum SecurityProtocol {
 }
 
 impl SecurityProtocol {
-    /// The id in the metadata log (`SecurityProtocol.id`).
+    /// Returns the id used in the metadata log (`SecurityProtocol.id`).
     pub const fn id(self) -> i16 {
         match self {
             SecurityProtocol::Plaintext => 0,
@@ -24,7 +24,7 @@ impl SecurityProtocol {
         }
     }
 
-    /// The name in settings.
+    /// Returns the name used in configs.
     pub const fn name(self) -> &'static str {
         match self {
             SecurityProtocol::Plaintext => "PLAINTEXT",
@@ -34,19 +34,19 @@ impl SecurityProtocol {
         }
     }
 
-    /// The protocol of that name, in any case.
+    /// Parses a protocol name, ignoring case.
     pub fn from_name(name: &str) -> Option<SecurityProtocol> {
         use SecurityProtocol::*;
         [Plaintext, Ssl, SaslPlaintext, SaslSsl].into_iter().find(|p| p.name().eq_ignore_ascii_case(name))
     }
 }
 
-/// One address of a node.
+/// A named address that a node binds or advertises.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Listener {
-    /// The listener's name, in capitals.
+    /// The listener name, in upper case.
     pub name: String,
-    /// What it speaks.
+    /// The security protocol.
     pub protocol: SecurityProtocol,
     /// Host or address without brackets; empty means every interface.
     pub host: String,
@@ -61,48 +61,50 @@ impl fmt::Display for Listener {
 }
 
 impl Listener {
-    /// Whether the host is an address that stands for all of the machine's: none that others could connect to.
+    /// Returns whether the host is a wildcard address, which clients cannot connect to.
     pub fn is_on_every_address(&self) -> bool {
         self.host.parse::<IpAddr>().is_ok_and(|address| address.is_unspecified())
     }
 }
 
-/// Why listener settings make no sense.
+/// An error in the listener configuration.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[allow(missing_docs)]
 pub enum ListenerError {
-    #[error("`{0}` is no listener: write NAME://host:port, for example PLAINTEXT://127.0.0.1:9092")]
+    #[error("invalid listener `{0}`: use NAME://host:port, for example PLAINTEXT://127.0.0.1:9092")]
     Malformed(String),
     #[error(
         "listener {0} has no security protocol: add {0}:PLAINTEXT (or SSL, SASL_PLAINTEXT, SASL_SSL) to listener.security.protocol.map"
     )]
     NoProtocol(String),
     #[error(
-        "`{0}` is no entry of listener.security.protocol.map: write NAME:PROTOCOL with PLAINTEXT, SSL, SASL_PLAINTEXT or SASL_SSL"
+        "invalid entry `{0}` in listener.security.protocol.map: use NAME:PROTOCOL, where PROTOCOL is PLAINTEXT, SSL, \
+         SASL_PLAINTEXT or SASL_SSL"
     )]
     BadMapEntry(String),
-    #[error("two listeners are named {0}: each needs its own name")]
+    #[error("two listeners are named {0}: each listener needs a unique name")]
     DuplicateName(String),
-    #[error("two listeners use port {0}: each needs its own port")]
+    #[error("two listeners use port {0}: each listener needs its own port")]
     DuplicatePort(u16),
     #[error(
-        "advertised.listeners cannot have {0}: that is every address of a machine, and none to connect to; \
-         write the name that clients use, {name}://HOST:{port}, or leave the host out for this machine's own name",
+        "advertised.listeners cannot contain {0}, because clients cannot connect to a wildcard address: use \
+         {name}://HOST:{port} with the host name that clients use, or omit the host to advertise this machine's host \
+         name",
         name = .0.name, port = .0.port
     )]
     AdvertisedWildcard(Listener),
     #[error(
-        "listener {0} is on every address of this machine, which tells clients none to connect to: \
-         set advertised.listeners={name}://HOST:{port} to the name that they use, \
-         or write listeners={name}://:{port} to tell them this machine's own name",
+        "listener {0} has a wildcard address, which cannot be advertised to clients: set \
+         advertised.listeners={name}://HOST:{port} with the host name that clients use, or set \
+         listeners={name}://:{port} to advertise this machine's host name",
         name = .0.name, port = .0.port
     )]
     NothingToAdvertise(Listener),
-    #[error("advertised listener {0} is not among the listeners")]
+    #[error("advertised listener {0} is not defined in listeners")]
     AdvertisedUnknown(String),
 }
 
-/// `listener.security.protocol.map`, in order.
+/// Parses `listener.security.protocol.map`, keeping the order.
 pub(super) fn parse_protocol_map(text: &str) -> Result<Vec<(String, SecurityProtocol)>, ListenerError> {
     text.split(',')
         .map(str::trim)
@@ -156,7 +158,7 @@ pub(super) fn parse(item: &str, protocols: &[(String, SecurityProtocol)]) -> Res
     })
 }
 
-/// Refuses two listeners on one port, unless one is on an IPv4 and the other on an IPv6 address.
+/// Rejects two listeners on the same port, unless one has an IPv4 address and the other an IPv6 address.
 pub(super) fn check_ports(listeners: &[Listener]) -> Result<(), ListenerError> {
     for (i, a) in listeners.iter().enumerate() {
         for b in &listeners[i + 1..] {
@@ -193,7 +195,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_listener_is_refused_with_the_form_to_write() {
+    fn rejects_malformed_listeners() {
         for bad in ["9092", "PLAINTEXT://host", "PLAINTEXT://host:port", "PLAINTEXT://::1:9092", "://h:1", "A B://h:1"]
         {
             assert!(matches!(all(&[bad]), Err(ListenerError::Malformed(_))), "{bad}");
@@ -204,7 +206,7 @@ mod tests {
     }
 
     #[test]
-    fn one_port_serves_two_listeners_only_on_both_address_families() {
+    fn listeners_share_a_port_only_across_address_families() {
         let two = all(&["PLAINTEXT://0.0.0.0:9092", "INTERNAL://[::]:9092"]).unwrap();
         assert_eq!(check_ports(&two), Ok(()));
         let two = all(&["PLAINTEXT://a:9092", "INTERNAL://b:9092"]).unwrap();

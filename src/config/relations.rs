@@ -1,16 +1,17 @@
-//! What settings must be to each other. Kafka asks for it when a node starts, and again when one of them changes while it
-//! runs (`AbstractKafkaConfig.validateValues`, `GroupCoordinatorConfig`, `ShareGroupConfig`); the sentences are Kafka's.
-//! `broker` has them checked whenever settings are made.
+//! Constraints between settings, checked whenever a `BrokerConfig` is built.
+//!
+//! Kafka checks them at startup and on every dynamic change (`AbstractKafkaConfig.validateValues`,
+//! `GroupCoordinatorConfig`, `ShareGroupConfig`). The error messages are Kafka's.
 
 use super::broker::{BrokerConfig, ConfigError, Role};
 use super::value::Value;
 
-/// Codecs that batches may have (`CompressionType`).
+/// Valid compression codec ids (`CompressionType`).
 const CODECS: std::ops::RangeInclusive<i64> = 0..=4;
-/// What the cleaner's key table needs for each thread, and a byte more.
+/// The dedupe buffer must be larger than this for each cleaner thread.
 const DEDUPE_BYTES_A_THREAD: i64 = 1 << 20;
 
-/// Checks the settings of a node against each other.
+/// Validates a node's settings against each other.
 pub(super) fn check(config: &BrokerConfig) -> Result<(), ConfigError> {
     logs(config)?;
     replication(config)?;
@@ -33,7 +34,7 @@ fn number(config: &BrokerConfig, name: &str) -> Option<i64> {
     }
 }
 
-/// A number that every node has: the table gives it a default.
+/// Returns a numeric setting that always has a value, because the table gives it a default.
 fn set(config: &BrokerConfig, name: &str) -> i64 {
     number(config, name).unwrap_or_default()
 }
@@ -86,7 +87,9 @@ fn connections(config: &BrokerConfig) -> Result<(), ConfigError> {
         parts.is_some_and(|(host, count)| !host.contains(char::is_whitespace) && count.trim().parse::<i32>().is_ok())
     };
     if let Some(pair) = overrides.split(',').map(str::trim).find(|pair| !pair.is_empty() && !is_count(pair)) {
-        return Err(ConfigError::Conflict(format!("max.connections.per.ip.overrides has `{pair}`: write HOST:COUNT")));
+        return Err(ConfigError::Conflict(format!(
+            "invalid entry `{pair}` in max.connections.per.ip.overrides: use HOST:COUNT"
+        )));
     }
     let memory = config.queued_max_request_bytes();
     require(
@@ -107,10 +110,10 @@ fn connections(config: &BrokerConfig) -> Result<(), ConfigError> {
     )
 }
 
-/// A value lies between the bounds that the broker sets for it, and the bounds do not cross.
+/// Checks that each group setting is within its minimum and maximum, and that the minimum does not exceed the maximum.
 fn groups(config: &BrokerConfig) -> Result<(), ConfigError> {
     let of = |name: &String| number(config, name);
-    // Rows that a release does not have yet ask for nothing.
+    // A setting that is not in the table imposes no constraint.
     let ordered = |less: &String, more: &String| of(less).zip(of(more)).is_none_or(|(less, more)| less <= more);
     let conflict = |sentence: String| Err(ConfigError::Conflict(sentence));
     for protocol in ["consumer", "share", "streams"] {
@@ -160,7 +163,7 @@ fn groups(config: &BrokerConfig) -> Result<(), ConfigError> {
     Ok(())
 }
 
-/// The controllers are named so that they can be found.
+/// Checks the format of the controller addresses.
 fn quorum(config: &BrokerConfig) -> Result<(), ConfigError> {
     let has_port = |address: &str| {
         address.rsplit_once(':').is_some_and(|(host, port)| !host.is_empty() && port.trim().parse::<u16>().is_ok())
@@ -180,7 +183,7 @@ fn quorum(config: &BrokerConfig) -> Result<(), ConfigError> {
     }
 }
 
-/// A listener that no role of the node opens, or a vote that it does not give, is a mistake that shows only later.
+/// Checks the listeners and voters against the node's roles. A mismatch would otherwise only fail later.
 fn roles(config: &BrokerConfig) -> Result<(), ConfigError> {
     let early = match config.value("early.start.listeners") {
         Some(Value::List(names)) => names.as_slice(),
@@ -226,7 +229,7 @@ fn roles(config: &BrokerConfig) -> Result<(), ConfigError> {
         of_controllers(false),
         "There must be at least one broker advertised listener. Perhaps all listeners appear in controller.listener.names?",
     )?;
-    // A node that nobody else can join needs no way to others.
+    // A single-node cluster needs no inter-broker listener.
     let is_alone =
         config.controller_quorum_voters().len() < 2 && config.controller_quorum_bootstrap_servers().is_empty();
     let between = config.inter_broker_listener_name();
@@ -245,10 +248,10 @@ mod tests {
     use super::*;
     use logbus_model::Properties;
 
-    /// `tests/golden/kafka-refusals.tsv` has settings as lists of `name=value`, and what Apache Kafka 4.4.0 says of them
-    /// when a node starts: `OK`, or why not.
+    /// `tests/golden/kafka-refusals.tsv` lists `name=value` settings with the result of starting Apache Kafka 4.4.0
+    /// with them: `OK` or the error message.
     #[test]
-    fn what_kafka_refuses_at_a_start_is_refused_and_nothing_else() {
+    fn rejects_exactly_the_configs_that_kafka_rejects_at_startup() {
         let golden = include_str!("../../tests/golden/kafka-refusals.tsv");
         let mut wrong = Vec::new();
         for line in golden.lines() {
@@ -262,7 +265,7 @@ mod tests {
                 file.set(name, value);
             }
             let ours = BrokerConfig::from_properties(&file).err().map_or("OK".to_owned(), |e| e.as_kafka_says());
-            // Where Kafka stumbles ("/ by zero") the refusal counts, not the words.
+            // Where Kafka fails with an unrelated error ("/ by zero"), only the rejection is compared, not the message.
             let is_same = if kafka == "REFUSED" { ours != "OK" } else { ours == kafka };
             if !is_same {
                 wrong.push(format!("{settings}\n  kafka:  {kafka}\n  logbus: {ours}"));

@@ -1,6 +1,6 @@
-//! One row of the table, and the small vocabulary that rows are written in.
+//! A row of the config table, and the builder methods that define one.
 
-/// The type of a setting's value; the number is the one DescribeConfigs sends (`ConfigType`).
+/// The type of a setting's value. The discriminant is the `ConfigType` id in DescribeConfigs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 #[allow(missing_docs)]
 pub enum Type {
@@ -16,7 +16,7 @@ pub enum Type {
 }
 
 impl Type {
-    /// The name as Kafka's messages write it.
+    /// Returns the name used in Kafka's error messages.
     pub const fn name(self) -> &'static str {
         match self {
             Type::Boolean => "BOOLEAN",
@@ -32,7 +32,7 @@ impl Type {
     }
 }
 
-/// How much an operator should care.
+/// The importance of a setting, as in Kafka's documentation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[allow(missing_docs)]
 pub enum Importance {
@@ -41,7 +41,8 @@ pub enum Importance {
     Low,
 }
 
-/// What a setting belongs to. Names are unique within a scope only: `min.insync.replicas` is a broker's and a topic's.
+/// The resource type that a setting belongs to. Names are unique only within a scope: `min.insync.replicas` is both a
+/// broker and a topic setting.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Scope {
     /// A node.
@@ -54,35 +55,35 @@ pub enum Scope {
     ClientMetrics,
 }
 
-/// How a broker's setting may change while the broker runs (`dynamicConfigUpdateModes`).
+/// Kafka's dynamic update mode of a broker setting (`dynamicConfigUpdateModes`).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Update {
-    /// Only by a restart.
+    /// Requires a restart.
     ReadOnly,
-    /// For one broker at a time.
+    /// Can be updated for a single broker.
     PerBroker,
-    /// For one broker, or for all as a cluster-wide default.
+    /// Can be updated for a single broker or as a cluster-wide default.
     ClusterWide,
 }
 
-/// The values that are legal beyond the type.
+/// The valid values of a setting, within its type.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub enum Valid {
     /// Every value of the type.
     Any,
-    /// Whole numbers from here up.
+    /// Integers with this minimum.
     AtLeast(i64),
-    /// Whole numbers in a range, both ends included.
+    /// Integers in an inclusive range.
     Range(i64, i64),
-    /// Numbers in a range, both ends included.
+    /// Numbers in an inclusive range.
     Fraction(f64, f64),
-    /// One of these words.
+    /// One of these strings.
     OneOf(&'static [&'static str]),
-    /// One of these words, in any case.
+    /// One of these strings, ignoring case.
     OneOfIgnoringCase(&'static [&'static str]),
-    /// A list of these words; no words means any.
+    /// A list of these strings. An empty slice allows any string.
     Items(&'static [&'static str]),
-    /// A text, or a list, that is not empty; the words are as in [`Valid::Items`].
+    /// A non-empty string or list, whose items are restricted as in [`Valid::Items`].
     NonEmpty(&'static [&'static str]),
     /// A gzip level: 1 to 9, or -1.
     GzipLevel,
@@ -101,23 +102,24 @@ pub struct Setting {
     pub kind: Type,
     /// Kafka's default as text; `None` is Java's null.
     pub default: Option<&'static str>,
-    /// Kafka has no default and asks for a value; logbus' standalone layer gives one.
+    /// Whether Kafka requires a value. The standalone defaults of logbus provide one.
     pub required: bool,
-    /// Legal values.
+    /// The valid values.
     pub valid: Valid,
-    /// How much it matters.
+    /// The importance.
     pub importance: Importance,
-    /// How a broker's setting may change.
+    /// The dynamic update mode, for a broker setting.
     pub update: Update,
     /// Hidden from DescribeConfigs unless set.
     pub internal: bool,
-    /// The broker's setting that this topic's or group's setting falls back to.
+    /// The broker setting that this topic or group setting falls back to.
     pub synonym: Option<&'static str>,
-    /// Accepted, described and without effect: it speaks of the JVM, or of what logbus leaves out.
+    /// Whether the setting is accepted and described but has no effect, because it concerns the JVM or a feature that
+    /// logbus omits.
     pub ignored: bool,
-    /// What must be served before it has an effect.
+    /// The feature that logbus must support before the setting has an effect.
     pub awaits: Option<&'static str>,
-    /// One sentence for people.
+    /// The description.
     pub doc: &'static str,
 }
 
@@ -127,7 +129,7 @@ impl Setting {
         matches!(self.kind, Type::Password)
     }
 
-    /// Whether a broker's setting needs a restart.
+    /// Returns whether Kafka's update mode for this broker setting is read-only.
     pub const fn is_read_only(&self) -> bool {
         matches!(self.update, Update::ReadOnly)
     }
@@ -163,7 +165,7 @@ types! {
     class => Class, password => Password,
 }
 
-/// The words of a row. Unsaid: no default, any value, medium importance, read-only.
+/// Builder methods. A setting starts with no default, any value, medium importance and the read-only update mode.
 impl Setting {
     pub(super) const fn default(mut self, text: &'static str) -> Setting {
         self.default = Some(text);

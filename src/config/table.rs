@@ -1,4 +1,4 @@
-//! The rows, a file a theme, and the ways to find one.
+//! The config table, with one file per section, and functions to look up a setting.
 
 mod admin;
 mod client_metrics;
@@ -10,16 +10,18 @@ mod node;
 mod quotas;
 mod replication;
 mod security;
+mod startup_only;
 mod tiered;
 mod topic;
 mod transactions;
 
+pub(crate) use self::startup_only::STARTUP_ONLY;
 use super::setting::{Scope, Setting};
 
-/// A theme of settings: its heading, what it holds, its rows.
+/// A section of the table: its heading and its settings.
 pub type Theme = (&'static str, &'static [Setting]);
 
-/// The broker's settings by theme.
+/// Broker settings, by section.
 pub const BROKER: &[Theme] = &[
     ("Node and listeners", node::ROWS),
     ("Partition logs", log::ROWS),
@@ -32,14 +34,14 @@ pub const BROKER: &[Theme] = &[
     ("Admin daemon and metrics", admin::ROWS),
     ("Tiered storage", tiered::ROWS),
 ];
-/// A topic's settings.
+/// Topic settings.
 pub const TOPIC: &[Theme] = &[("Topics", topic::ROWS)];
-/// A group's settings.
+/// Group settings.
 pub const GROUP: &[Theme] = &[("Groups", group::ROWS)];
 /// The settings of a client metrics subscription.
 pub const CLIENT_METRICS: &[Theme] = &[("Client metrics subscriptions", client_metrics::ROWS)];
 
-/// The themes of a scope.
+/// Returns the sections of a scope.
 pub const fn themes(scope: Scope) -> &'static [Theme] {
     match scope {
         Scope::Broker => BROKER,
@@ -49,29 +51,29 @@ pub const fn themes(scope: Scope) -> &'static [Theme] {
     }
 }
 
-/// Every setting of a scope, in the order of the documentation.
+/// Returns every setting of a scope, in documentation order.
 pub fn all(scope: Scope) -> impl Iterator<Item = &'static Setting> {
     themes(scope).iter().flat_map(|(_, rows)| *rows)
 }
 
-/// The setting of that name.
+/// Looks up a setting by name.
 pub fn find(scope: Scope, name: &str) -> Option<&'static Setting> {
     all(scope).find(|setting| setting.name == name)
 }
 
-/// The known name that a misspelt one was most likely meant to be.
+/// Returns the known name that is most similar to a misspelled one.
 pub fn nearest(scope: Scope, name: &str) -> Option<&'static str> {
     nearest_of(name, all(scope).map(|setting| setting.name))
 }
 
-/// The one of some names that a misspelt one was most likely meant to be: at most a third of it wrong.
+/// Returns the name in `known` that is most similar to `name`, if at most a third of `name` differs.
 pub fn nearest_of<'a>(name: &str, known: impl IntoIterator<Item = &'a str>) -> Option<&'a str> {
     let (distance, nearest) =
         known.into_iter().map(|known| (edit_distance(name, known), known)).min_by_key(|(distance, _)| *distance)?;
     (distance <= name.len() / 3).then_some(nearest)
 }
 
-/// Insertions, deletions and replacements that turn one text into the other (Levenshtein).
+/// Returns the Levenshtein distance between two strings.
 fn edit_distance(a: &str, b: &str) -> usize {
     let b: Vec<char> = b.chars().collect();
     let mut row: Vec<usize> = (0..=b.len()).collect();
@@ -87,7 +89,8 @@ fn edit_distance(a: &str, b: &str) -> usize {
     row[b.len()]
 }
 
-/// The names under which a broker looks up a setting, best first (`DynamicBrokerConfig.brokerConfigSynonyms`).
+/// Returns the names under which a broker looks up a setting, in order of precedence
+/// (`DynamicBrokerConfig.brokerConfigSynonyms`).
 pub fn broker_synonyms(name: &str) -> Vec<String> {
     const CHAINS: [&[&str]; 4] = [
         &["log.roll.ms", "log.roll.hours"],
@@ -96,7 +99,7 @@ pub fn broker_synonyms(name: &str) -> Vec<String> {
         &["log.flush.interval.ms", "log.flush.scheduler.interval.ms"],
     ];
     if let Some(chain) = CHAINS.iter().find(|chain| chain.contains(&name)) {
-        // The scheduler's pause lends its value to the flush interval and has no other name itself.
+        // The scheduler interval is the fallback for the flush interval, but has no synonyms itself.
         if name != "log.flush.scheduler.interval.ms" {
             return chain.iter().map(|&name| name.to_owned()).collect();
         }
@@ -107,9 +110,9 @@ pub fn broker_synonyms(name: &str) -> Vec<String> {
     }
 }
 
-/// The setting behind `listener.name.<listener>.[<mechanism>.]<setting>`, if the name has that form.
+/// Returns the base name of `listener.name.<listener>.[<mechanism>.]<setting>`, if the name has that form.
 pub fn listener_base_name(name: &str) -> Option<&str> {
-    /// Settings that may also carry a SASL mechanism before their name.
+    /// Settings that can also have a SASL mechanism prefix.
     const BY_MECHANISM: [&str; 4] = [
         "sasl.jaas.config",
         "sasl.login.callback.handler.class",
@@ -136,7 +139,7 @@ mod tests {
     ];
 
     #[test]
-    fn names_are_unique_within_a_scope_and_every_row_has_its_sentence() {
+    fn names_are_unique_within_a_scope_and_every_setting_has_a_description() {
         for (scope, label) in SCOPES {
             let mut seen = HashSet::new();
             for setting in all(scope) {
@@ -147,7 +150,7 @@ mod tests {
     }
 
     #[test]
-    fn every_default_is_a_legal_value_of_its_type() {
+    fn every_default_is_valid() {
         for (scope, _) in SCOPES {
             for setting in all(scope) {
                 if let Some(text) = setting.default {
@@ -170,9 +173,9 @@ mod tests {
         }
     }
 
-    /// `tests/golden/kafka-settings.tsv` is the table of Apache Kafka 4.4.0, read out of its `ConfigDef`s.
+    /// `tests/golden/kafka-settings.tsv` was extracted from the `ConfigDef`s of Apache Kafka 4.4.0.
     #[test]
-    fn kafkas_settings_have_kafkas_types_defaults_ranges_and_update_modes() {
+    fn types_defaults_ranges_and_update_modes_match_kafka() {
         let golden = include_str!("../../tests/golden/kafka-settings.tsv");
         let mut ours_unseen: HashSet<(&str, &str)> =
             SCOPES.iter().flat_map(|&(scope, label)| all(scope).map(move |s| (label, s.name))).collect();
@@ -226,14 +229,14 @@ mod tests {
     }
 
     #[test]
-    fn a_misspelt_name_finds_the_one_that_was_meant() {
+    fn suggests_the_nearest_name_for_a_typo() {
         assert_eq!(nearest(Scope::Broker, "log.retenton.hours"), Some("log.retention.hours"));
         assert_eq!(nearest(Scope::Broker, "num.partition"), Some("num.partitions"));
         assert_eq!(nearest(Scope::Broker, "my.own.plugin.switch"), None);
     }
 
     #[test]
-    fn listener_prefixes_lead_to_the_setting_behind_them() {
+    fn strips_listener_prefixes() {
         assert_eq!(listener_base_name("listener.name.internal.ssl.keystore.location"), Some("ssl.keystore.location"));
         assert_eq!(listener_base_name("listener.name.ext.scram-sha-256.sasl.jaas.config"), Some("sasl.jaas.config"));
         assert_eq!(listener_base_name("ssl.keystore.location"), None);

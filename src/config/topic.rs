@@ -1,11 +1,11 @@
-//! A topic's settings as a partition needs them: its overrides over the broker's values.
+//! Typed topic config: the topic's overrides, with the broker's values as defaults.
 
 use super::broker::BrokerConfig;
 use super::setting::Scope;
 use super::table;
 use super::value::Value;
 
-/// What happens to old segments; both may hold, or neither.
+/// The parsed `cleanup.policy`. Both flags can be set, or neither.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct CleanupPolicy {
     /// Delete segments past their retention.
@@ -18,7 +18,7 @@ pub struct CleanupPolicy {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[allow(missing_docs)]
 pub enum TopicCompression {
-    /// What the producer chose.
+    /// Keep the producer's codec.
     Producer,
     Uncompressed,
     Gzip,
@@ -27,16 +27,16 @@ pub enum TopicCompression {
     Zstd,
 }
 
-/// Whose clock stamps records.
+/// The source of record timestamps.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum TimestampType {
-    /// The producer's.
+    /// The producer sets the timestamp.
     CreateTime,
-    /// The broker's.
+    /// The broker sets the timestamp.
     LogAppendTime,
 }
 
-/// A topic's effective settings. Times are milliseconds, sizes bytes.
+/// A topic's effective config. Times are in milliseconds and sizes in bytes.
 #[derive(Clone, Debug, PartialEq)]
 #[allow(missing_docs)]
 pub struct TopicConfig {
@@ -46,12 +46,12 @@ pub struct TopicConfig {
     pub segment_index_bytes: u32,
     pub index_interval_bytes: u32,
     pub preallocate: bool,
-    /// Records between two forced flushes; `i64::MAX` leaves flushing to the operating system.
+    /// Number of records between flushes; `i64::MAX` leaves flushing to the operating system.
     pub flush_messages: i64,
     pub flush_ms: i64,
-    /// -1 is no bound.
+    /// -1 means no limit.
     pub retention_bytes: i64,
-    /// -1 is for ever.
+    /// -1 means forever.
     pub retention_ms: i64,
     pub file_delete_delay_ms: i64,
     pub cleanup_policy: CleanupPolicy,
@@ -74,10 +74,10 @@ pub struct TopicConfig {
 }
 
 impl TopicConfig {
-    /// Lays overrides over the broker's values.
+    /// Applies a topic's overrides to the broker's values.
     ///
-    /// An override that is no legal value is passed over: it was checked before it was recorded, so only a later
-    /// release could have written it, and a partition must not go offline for that.
+    /// Invalid overrides are ignored. Overrides are validated before they are stored, so only a later release can have
+    /// written one, and it must not take the partition offline.
     pub fn new<'a>(broker: &BrokerConfig, overrides: impl IntoIterator<Item = (&'a str, &'a str)>) -> TopicConfig {
         let own: Vec<(&'static str, Value)> = overrides
             .into_iter()
@@ -140,7 +140,8 @@ impl TopicConfig {
     }
 }
 
-/// The effective value of a topic's setting when the topic does not set it (`LogConfig` from the broker's values).
+/// Returns the value that a topic inherits if it does not override a setting (`LogConfig` built from the broker's
+/// values).
 pub(super) fn inherited(broker: &BrokerConfig, name: &str) -> Option<Value> {
     let long = |ms: i64| Some(Value::Long(ms));
     let setting = table::find(Scope::Topic, name)?;
@@ -223,7 +224,7 @@ mod tests {
     }
 
     #[test]
-    fn overrides_go_before_the_broker_and_the_broker_before_the_default() {
+    fn overrides_take_precedence_over_broker_values_and_defaults() {
         let file = Properties::parse_str("log.retention.minutes=1\nlog.segment.bytes=2097152\ncompression.type=zstd\n");
         let (broker, _) = BrokerConfig::from_properties(&file).unwrap();
         let topic = TopicConfig::new(&broker, [("retention.ms", "5"), ("cleanup.policy", "compact,delete")]);
@@ -235,13 +236,13 @@ mod tests {
     }
 
     #[test]
-    fn an_override_of_a_later_release_does_not_take_the_topic_down() {
+    fn ignores_invalid_and_unknown_overrides() {
         let topic = TopicConfig::new(&BrokerConfig::standalone(), [("retention.ms", "soon"), ("new.setting", "1")]);
         assert_eq!(topic.retention_ms, 604_800_000);
     }
 
     #[test]
-    fn tests_may_roll_segments_below_the_floor() {
+    fn internal_segment_bytes_can_be_below_the_minimum() {
         let topic = TopicConfig::new(&BrokerConfig::standalone(), [("internal.segment.bytes", "1000")]);
         assert_eq!(topic.segment_bytes, 1000);
     }

@@ -1,4 +1,4 @@
-//! What AlterConfigs and CreateTopics accept, with the texts that Kafka refuses with.
+//! Config validation for AlterConfigs and CreateTopics, with Kafka's error messages.
 
 use super::broker::BrokerConfig;
 use super::setting::{Scope, Update};
@@ -6,25 +6,25 @@ use super::table;
 use super::topic::inherited;
 use super::value::{Value, ValueError};
 
-/// Why a setting may not be changed as asked; prints the message that Kafka sends.
+/// The reason why a config change is rejected. Displays as Kafka's error message.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ConfigRefusal {
-    /// No topic setting of that name.
+    /// The topic setting is unknown.
     #[error("Unknown topic config name: {0}")]
     UnknownTopic(String),
-    /// No group setting of that name.
+    /// The group setting is unknown.
     #[error("Unknown group config name: {0}")]
     UnknownGroup(String),
-    /// A broker's setting that needs a restart.
+    /// The broker setting requires a restart.
     #[error("Cannot update these configs dynamically: [{0}]")]
     ReadOnly(String),
-    /// A setting of single brokers, given for all of them.
+    /// A per-broker setting was given as a cluster-wide default.
     #[error("Cannot update these configs at default cluster level, broker id must be specified: [{0}]")]
     PerBrokerOnly(String),
-    /// The value is wrong.
+    /// The value is invalid.
     #[error(transparent)]
     Value(#[from] ValueError),
-    /// Two values that contradict each other.
+    /// The minimum compaction lag exceeds the maximum.
     #[error("conflict topic config setting min.compaction.lag.ms ({least}) > max.compaction.lag.ms ({most})")]
     CompactionLags {
         /// The value of min.compaction.lag.ms.
@@ -32,12 +32,12 @@ pub enum ConfigRefusal {
         /// The value of max.compaction.lag.ms.
         most: i64,
     },
-    /// A topic that would be tiered, where there is no other tier.
+    /// The topic enables tiered storage, which is not supported.
     #[error(
         "Tiered Storage functionality is disabled in the broker. Topic cannot be configured with remote log storage."
     )]
     NoRemoteStorage,
-    /// A group's value outside of what the broker's settings allow.
+    /// A group value is outside the range that the broker allows.
     #[error("{name} must be in the range {least} to {most} inclusive.")]
     GroupRange {
         /// The setting.
@@ -47,7 +47,7 @@ pub enum ConfigRefusal {
         /// The broker's upper bound.
         most: i64,
     },
-    /// More standby replicas than the broker's settings allow.
+    /// The number of standby replicas exceeds the broker's maximum.
     #[error("{name} must be less than or equal to {most}")]
     GroupMost {
         /// The setting.
@@ -55,40 +55,40 @@ pub enum ConfigRefusal {
         /// The broker's upper bound.
         most: i64,
     },
-    /// A security setting of the whole node, which only a listener's own may replace while it runs.
+    /// The security setting can only be changed dynamically with a listener prefix.
     #[error("These security configs can be dynamically updated only per-listener using the listener prefix: [{0}]")]
     NeedsListener(String),
-    /// Where a node listens is read when it starts.
+    /// Listeners are only read at startup.
     #[error("Advertised listeners cannot be altered when using a Raft-based metadata quorum.")]
     Listeners,
-    /// A broker that would take no connection, not even the one that takes this back.
+    /// The broker would accept no connections, not even one to revert the change.
     #[error("Invalid max.connections 0")]
     NoConnections,
-    /// No setting of a client metrics subscription has that name.
+    /// The client metrics setting is unknown.
     #[error("Unknown client metrics configuration: {0}")]
     UnknownClientMetrics(String),
-    /// Clients would push all the time, or next to never.
+    /// The push interval is out of range.
     #[error("Invalid value {0} for interval.ms, interval must be between 100 and 3600000 (1 hour)")]
     MetricsInterval(i32),
-    /// What is no selector of clients.
+    /// The client selector is invalid.
     #[error("Illegal client matching pattern: {0}")]
     MetricsPattern(String),
 }
 
-/// Checks one setting of a topic.
+/// Validates one topic setting.
 ///
 /// # Errors
-/// The refusal, in Kafka's words.
+/// Returns the reason for the rejection, with Kafka's message.
 pub fn validate_topic_config(name: &str, value: &str) -> Result<(), ConfigRefusal> {
     let setting = table::find(Scope::Topic, name).ok_or_else(|| ConfigRefusal::UnknownTopic(name.to_owned()))?;
     Value::parse(setting, value)?;
     Ok(())
 }
 
-/// Checks all overrides of a topic, each and against each other, over the settings of a broker.
+/// Validates a topic's overrides, individually and against each other, with the broker's values as defaults.
 ///
 /// # Errors
-/// The first refusal, in Kafka's words.
+/// Returns the first rejection, with Kafka's message.
 pub fn validate_topic_configs<'a>(
     broker: &BrokerConfig,
     overrides: impl IntoIterator<Item = (&'a str, &'a str)>,
@@ -108,26 +108,26 @@ pub fn validate_topic_configs<'a>(
         }
     }
     match most {
-        // Where the broker's own values cross, topics that set neither are not to blame.
+        // If the broker's own values conflict, do not reject a topic that sets neither.
         Some(most) if is_own && least > most => Err(ConfigRefusal::CompactionLags { least, most }),
         _ => Ok(()),
     }
 }
 
-/// Checks one setting of a group.
+/// Validates one group setting.
 ///
 /// # Errors
-/// The refusal, in Kafka's words.
+/// Returns the reason for the rejection, with Kafka's message.
 pub fn validate_group_config(name: &str, value: &str) -> Result<(), ConfigRefusal> {
     let setting = table::find(Scope::Group, name).ok_or_else(|| ConfigRefusal::UnknownGroup(name.to_owned()))?;
     Value::parse(setting, value)?;
     Ok(())
 }
 
-/// Checks all settings of a group, each and against the bounds that a broker has for them (`GroupConfigManager`).
+/// Validates a group's settings, individually and against the broker's limits (`GroupConfigManager`).
 ///
 /// # Errors
-/// The first refusal, in Kafka's words.
+/// Returns the first rejection, with Kafka's message.
 pub fn validate_group_configs<'a>(
     broker: &BrokerConfig,
     settings: impl IntoIterator<Item = (&'a str, &'a str)>,
@@ -155,7 +155,7 @@ pub fn validate_group_configs<'a>(
     Ok(())
 }
 
-/// Which clients a subscription may choose by (`ClientMetricsConfigs`).
+/// The client attributes that a subscription can match on (`ClientMetricsConfigs`).
 const CLIENT_SELECTORS: [&str; 6] = [
     "client_instance_id",
     "client_id",
@@ -165,10 +165,10 @@ const CLIENT_SELECTORS: [&str; 6] = [
     "client_source_port",
 ];
 
-/// Checks one setting of a client metrics subscription (KIP-714).
+/// Validates one setting of a client metrics subscription (KIP-714).
 ///
 /// # Errors
-/// The refusal, in Kafka's words.
+/// Returns the reason for the rejection, with Kafka's message.
 pub fn validate_client_metrics_config(name: &str, value: &str) -> Result<(), ConfigRefusal> {
     let setting =
         table::find(Scope::ClientMetrics, name).ok_or_else(|| ConfigRefusal::UnknownClientMetrics(name.to_owned()))?;
@@ -187,7 +187,7 @@ pub fn validate_client_metrics_config(name: &str, value: &str) -> Result<(), Con
 /// The size limit of one pattern in a client metrics subscription.
 const MAX_CLIENT_PATTERN_BYTES: usize = 8 * 1024;
 
-/// `selector=pattern`. As Java splits it: what is empty at the end does not count.
+/// Returns whether `text` is a valid `selector=pattern`. Trailing empty parts are dropped, as by Java's `String.split`.
 fn is_client_pattern(text: &str) -> bool {
     let parts: Vec<&str> = text.trim_end_matches('=').split('=').collect();
     let [selector, pattern] = parts[..] else { return false };
@@ -197,7 +197,7 @@ fn is_client_pattern(text: &str) -> bool {
         && fancy_regex::Expr::parse_tree(pattern.trim()).is_ok()
 }
 
-/// Settings of TLS that a running broker takes for one listener only (`SslConfigs.RECONFIGURABLE_CONFIGS`).
+/// TLS settings that can only be changed dynamically with a listener prefix (`SslConfigs.RECONFIGURABLE_CONFIGS`).
 const OF_LISTENERS: [&str; 10] = [
     "ssl.key.password",
     "ssl.keystore.certificate.chain",
@@ -211,12 +211,12 @@ const OF_LISTENERS: [&str; 10] = [
     "ssl.truststore.type",
 ];
 
-/// Checks a change of a broker's setting while it runs; `for_all` is the cluster-wide default.
+/// Validates a dynamic change of a broker setting. `for_all` means the cluster-wide default.
 ///
-/// A name that no setting has is accepted, as Kafka does: it may belong to a plugin.
+/// As in Kafka, an unknown name is accepted, because it may belong to a plugin.
 ///
 /// # Errors
-/// The refusal, in Kafka's words.
+/// Returns the reason for the rejection, with Kafka's message.
 pub fn validate_broker_config(name: &str, value: &str, for_all: bool) -> Result<(), ConfigRefusal> {
     let is_listener_override = table::listener_base_name(name).is_some();
     let base = table::listener_base_name(name).unwrap_or(name);
@@ -250,7 +250,7 @@ mod tests {
     }
 
     #[test]
-    fn refusals_are_kafkas_sentences() {
+    fn error_messages_match_kafka() {
         for (name, value, said) in [
             ("retention.ms", "x", "Invalid value x for configuration retention.ms: Not a number of type LONG"),
             ("retention.ms", "-2", "Invalid value -2 for configuration retention.ms: Value must be at least -1"),
@@ -312,7 +312,7 @@ mod tests {
     }
 
     #[test]
-    fn what_kafka_takes_is_taken() {
+    fn accepts_values_that_kafka_accepts() {
         for (name, value) in [
             ("retention.ms", " 5 "),
             ("retention.ms", "+5"),
@@ -330,7 +330,7 @@ mod tests {
     }
 
     #[test]
-    fn compaction_lags_must_not_cross_be_one_of_them_the_brokers() {
+    fn min_compaction_lag_cannot_exceed_max_even_if_one_is_inherited() {
         let broker = BrokerConfig::standalone();
         let said = |broker: &BrokerConfig, own: &[(&str, &str)]| {
             validate_topic_configs(broker, own.iter().copied()).map_err(|refusal| refusal.to_string())
@@ -368,7 +368,7 @@ mod tests {
     }
 
     #[test]
-    fn client_metrics_have_an_interval_and_patterns_that_clients_can_match() {
+    fn validates_client_metrics_interval_and_patterns() {
         for (name, value) in [
             ("interval.ms", "100"),
             ("match", ""),
@@ -398,7 +398,7 @@ mod tests {
     }
 
     #[test]
-    fn a_running_broker_changes_only_what_may_change() {
+    fn accepts_only_dynamic_broker_settings() {
         assert!(validate_broker_config("log.cleaner.threads", "2", true).is_ok());
         assert!(validate_broker_config("log.cleaner.threads", "-1", true).is_err());
         assert!(matches!(validate_broker_config("num.partitions", "2", false), Err(ConfigRefusal::ReadOnly(_))));

@@ -1,4 +1,4 @@
-//! Text to typed value and back, with Kafka's rules (`ConfigDef.parseType`, `convertToString`) and Kafka's messages.
+//! Parses and formats config values with Kafka's rules (`ConfigDef.parseType`, `convertToString`) and error messages.
 
 use std::fmt;
 
@@ -20,20 +20,20 @@ pub enum Value {
     Secret(String),
 }
 
-/// Why a text is no value of a setting; prints the message that Kafka sends.
+/// An invalid config value. Displays as Kafka's error message.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ValueError {
-    /// The text is of another type, or out of range.
+    /// The value has the wrong type or is out of range.
     #[error("Invalid value {value} for configuration {name}: {problem}")]
     Invalid {
         /// The setting.
         name: String,
-        /// The value as it was understood so far.
+        /// The value, as far as it was parsed.
         value: String,
-        /// What is wrong with it.
+        /// The reason why it is invalid.
         problem: String,
     },
-    /// A list with an item between two commas missing.
+    /// The list contains an empty item.
     #[error("Configuration '{0}' values must not be empty.")]
     EmptyItem(String),
     /// An empty list where at least one item is needed.
@@ -41,7 +41,7 @@ pub enum ValueError {
     EmptyList {
         /// The setting.
         name: String,
-        /// The items that it may have.
+        /// The valid items.
         valid: String,
     },
 }
@@ -56,10 +56,10 @@ impl fmt::Debug for Value {
 }
 
 impl Value {
-    /// Parses and checks a text for a setting.
+    /// Parses and validates the value of a setting.
     ///
     /// # Errors
-    /// What is wrong, in Kafka's words.
+    /// Returns the problem, with Kafka's message.
     pub fn parse(setting: &Setting, text: &str) -> Result<Value, ValueError> {
         let value = Value::of_type(setting, text.trim())?;
         check(setting, &value)?;
@@ -76,7 +76,7 @@ impl Value {
             Type::Short => Value::Short(text.parse().map_err(|_| not_a_number())?),
             Type::Long => Value::Long(text.parse().map_err(|_| not_a_number())?),
             Type::Double => {
-                // Java takes the suffixes of its float and double literals.
+                // Java accepts the suffixes of its float and double literals.
                 let digits = text.strip_suffix(['f', 'F', 'd', 'D']).unwrap_or(text);
                 Value::Double(digits.parse().map_err(|_| not_a_number())?)
             }
@@ -95,7 +95,7 @@ impl Value {
         })
     }
 
-    /// The text as Java prints the value; a secret is `[hidden]`.
+    /// Formats the value as Java does. A secret is shown as `[hidden]`.
     pub fn to_java(&self) -> String {
         match self {
             Value::Boolean(v) => v.to_string(),
@@ -203,7 +203,7 @@ fn offset_reset(text: &str) -> bool {
     }
 }
 
-/// A double as `Double.toString` prints it: `0.5`, `1.0`, `1.7976931348623157E308`.
+/// Formats a double like `Double.toString`: `0.5`, `1.0`, `1.7976931348623157E308`.
 pub(crate) fn java_double(number: f64) -> String {
     let size = number.abs();
     if number.is_nan() {
@@ -222,7 +222,7 @@ pub(crate) fn java_double(number: f64) -> String {
 }
 
 impl fmt::Display for Valid {
-    /// As Kafka's documentation writes the legal values; empty when every value of the type is legal.
+    /// Formats the valid values as in Kafka's documentation. Writes nothing if every value of the type is valid.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Valid::Any => Ok(()),

@@ -42,7 +42,7 @@ impl BrokerConfig {
         !self.listeners().iter().any(|listener| !self.is_controller_listener(&listener.name) && authenticates(listener))
     }
 
-    /// Refuses a controller listener that is PLAINTEXT by omission and reachable from other machines.
+    /// Rejects a controller listener that is PLAINTEXT only by default and is reachable from other machines.
     pub(super) fn check_controller_listeners(&self) -> Result<(), ConfigError> {
         match self.unmapped_controller_listeners().find(|listener| !is_loopback(&listener.host)) {
             Some(listener) => Err(ConfigError::Conflict(format!(
@@ -91,7 +91,7 @@ mod tests {
     }
 
     #[test]
-    fn a_secured_broker_does_not_default_a_reachable_controller_listener_to_plaintext() {
+    fn rejects_reachable_plaintext_default_for_controller_listener_on_secured_broker() {
         for protocol in ["SASL_PLAINTEXT", "SASL_SSL", "ssl"] {
             for host in ["", "0.0.0.0", "[::]", "10.0.0.1", "kafka-1"] {
                 let listeners = format!("listeners={protocol}://localhost:1,CONTROLLER://{host}:2");
@@ -108,7 +108,7 @@ mod tests {
     }
 
     #[test]
-    fn a_defaulted_controller_listener_on_loopback_draws_a_warning() {
+    fn warns_about_plaintext_default_for_controller_listener_on_loopback() {
         for host in ["localhost", "127.0.0.1", "[::1]"] {
             let warnings = warnings(&format!("listeners=SASL_SSL://:1,CONTROLLER://{host}:2")).unwrap();
             assert!(warnings.len() == 1 && warnings[0].contains(PROTOCOL_MAP), "{warnings:?}");
@@ -116,7 +116,7 @@ mod tests {
     }
 
     #[test]
-    fn a_shell_variable_in_a_secret_draws_a_warning_without_the_secret() {
+    fn warns_about_shell_variable_in_secret_without_printing_it() {
         let warnings =
             warnings("ssl.key.password=${KEY_PASSWORD}\nssl.principal.mapping.rules=RULE:(?<n>.*)/${n}/").unwrap();
         assert!(warnings.len() == 1 && warnings[0].starts_with("ssl.key.password contains"), "{warnings:?}");

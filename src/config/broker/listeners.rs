@@ -1,23 +1,23 @@
-//! The listeners that the settings ask for, the admin daemon's too.
+//! The configured listeners, including the admin daemon's.
 
 use super::super::listener::{self, Listener, ListenerError, SecurityProtocol};
 use super::super::value::Value;
 use super::{BrokerConfig, ConfigError, Inner};
 
 impl BrokerConfig {
-    /// Where to listen, controllers' listeners included.
+    /// Returns the listeners to bind, including controller listeners.
     pub fn listeners(&self) -> &[Listener] {
         &self.inner.listeners
     }
 
-    /// What to tell clients: one address for each broker listener. An empty host is to be replaced by the machine's name,
-    /// a port of 0 by the one bound.
+    /// Returns the address to advertise for each broker listener. The caller replaces an empty host with the machine's
+    /// host name, and port 0 with the bound port.
     pub fn advertised_listeners(&self) -> &[Listener] {
         &self.inner.advertised
     }
 
-    /// Where controllers are told to reach this one (`effectiveAdvertisedControllerListeners` of Kafka): as advertised, or
-    /// else as listened on, where the host may be empty.
+    /// Returns the addresses to advertise to other controllers (Kafka's `effectiveAdvertisedControllerListeners`).
+    /// Falls back to the bound listeners, whose host may be empty.
     pub fn advertised_controller_listeners(&self) -> Vec<&Listener> {
         let of = |all| self.controllers_among(all).collect::<Vec<_>>();
         let advertised = of(self.advertised_listeners());
@@ -28,12 +28,12 @@ impl BrokerConfig {
         listeners.iter().filter(|l| self.is_controller_listener(&l.name))
     }
 
-    /// Whether a listener belongs to the controllers.
+    /// Returns whether a listener is a controller listener.
     pub fn is_controller_listener(&self, name: &str) -> bool {
         self.controller_listener_names().iter().any(|known| known.eq_ignore_ascii_case(name))
     }
 
-    /// The listener by which brokers reach each other.
+    /// Returns the name of the inter-broker listener.
     pub fn inter_broker_listener_name(&self) -> String {
         match self.text("inter.broker.listener.name") {
             Some(name) => name.to_ascii_uppercase(),
@@ -41,22 +41,24 @@ impl BrokerConfig {
         }
     }
 
-    /// Host and port of the admin daemon; `None` when it is off.
+    /// Returns the admin daemon's host and port, or `None` if it is disabled.
     pub fn admin_listener(&self) -> Option<(&str, u16)> {
         self.inner.admin.as_ref().map(|listener| (listener.host.as_str(), listener.port))
     }
 
-    /// The listener whose TLS and logins the admin daemon has. Where its setting names none, it has neither.
+    /// Returns the listener whose TLS and authentication settings the admin daemon uses. It is a PLAINTEXT listener if
+    /// `logbus.admin.listener` has no listener name.
     pub fn admin_door(&self) -> Option<&Listener> {
         self.inner.admin.as_ref()
     }
 
-    /// The same where no other listener of this node has that name: its stores and users are there for the daemon alone.
+    /// Returns the admin listener if no other listener of this node has its name, so that its keystores and users are
+    /// only for the admin daemon.
     pub fn admin_own_listener(&self) -> Option<&Listener> {
         self.admin_door().filter(|door| self.listeners().iter().all(|listener| listener.name != door.name))
     }
 
-    /// Whether who uses the admin daemon has to say who he is.
+    /// Returns whether the admin daemon authenticates its clients.
     pub fn admin_asks_for_logins(&self) -> bool {
         let Some(door) = self.admin_door() else { return false };
         match door.protocol {
@@ -69,7 +71,7 @@ impl BrokerConfig {
         }
     }
 
-    /// Whether other machines may use an admin daemon that asks nobody who he is.
+    /// Returns whether other machines may use an admin daemon that has no authentication.
     pub fn admin_allow_everyone(&self) -> bool {
         self.boolean("logbus.admin.allow.everyone")
     }
@@ -134,7 +136,7 @@ impl Inner {
     }
 }
 
-/// The admin daemon's listener where its setting names none.
+/// Parses a `logbus.admin.listener` without a listener name into a PLAINTEXT listener.
 fn plain_admin(address: &str) -> Option<Listener> {
     let (host, port) = address.rsplit_once(':')?;
     Some(Listener {

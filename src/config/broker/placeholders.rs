@@ -143,7 +143,7 @@ mod tests {
     }
 
     #[test]
-    fn a_file_with_an_unresolved_or_invalid_placeholder_is_refused_without_the_value() {
+    fn rejects_unresolved_or_invalid_placeholder_without_showing_the_value() {
         let secrets = Secrets::new();
         let error = file(&secrets, "ssl.key.password=${env:PATH}").unwrap_err().to_string();
         assert!(error.starts_with("cannot resolve ${env:PATH} in ssl.key.password"), "{error}");

@@ -1,4 +1,4 @@
-//! What is wrong with settings: what stops a node, and what an operator should hear.
+//! Config errors, which prevent startup, and warnings, which do not.
 
 use std::fmt;
 
@@ -7,7 +7,7 @@ use super::super::setting::{Scope, Setting};
 use super::super::table;
 use super::super::value::ValueError;
 
-/// Settings that cannot start a node.
+/// A config error that prevents the node from starting.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[allow(missing_docs)]
 pub enum ConfigError {
@@ -15,27 +15,27 @@ pub enum ConfigError {
     Value(#[from] ValueError),
     #[error(transparent)]
     Listener(#[from] ListenerError),
-    #[error("node.id is {node} but broker.id is {broker}: give one of them, or the same number")]
+    #[error("node.id ({node}) and broker.id ({broker}) differ: set only one of them, or set both to the same value")]
     TwoIds { node: i32, broker: i32 },
-    #[error("{0} names the listener {1}, which neither listeners nor listener.security.protocol.map knows")]
+    #[error("{0} refers to listener {1}, which is not defined in listeners or listener.security.protocol.map")]
     UnknownListener(&'static str, String),
-    #[error("{smaller} ({less}) must be below {larger} ({more})")]
+    #[error("{smaller} ({less}) must be less than {larger} ({more})")]
     Order { smaller: &'static str, less: i64, larger: &'static str, more: i64 },
-    /// Settings that contradict each other, in Kafka's words; Kafka says `requirement failed: ` before them.
+    /// Conflicting settings, with Kafka's message. Kafka prefixes it with `requirement failed: `.
     #[error("{0}")]
     Requirement(String),
-    /// The same without those words.
+    /// Conflicting settings, for which Kafka's message has no prefix.
     #[error("{0}")]
     Conflict(String),
     #[error(
-        "logbus.admin.listener is `{0}`: write host:port, for example 127.0.0.1:8082, or NAME://host:port, or leave it empty \
-         to turn it off"
+        "invalid logbus.admin.listener `{0}`: use host:port (for example 127.0.0.1:8082), NAME://host:port, or an \
+         empty value to disable the admin daemon"
     )]
     AdminListener(String),
 }
 
 impl ConfigError {
-    /// The message that Kafka sends when the settings are changed while the broker runs.
+    /// Returns the message that Kafka sends when a dynamic config change causes this error.
     pub fn as_kafka_says(&self) -> String {
         match self {
             ConfigError::Requirement(sentence) => format!("requirement failed: {sentence}"),
@@ -44,31 +44,31 @@ impl ConfigError {
     }
 }
 
-/// What an operator should hear about a setting that does not stop the node.
+/// A problem with a setting that does not prevent startup.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Warning {
-    /// No setting has that name.
+    /// The setting is unknown.
     Unknown {
         /// The name as given.
         name: String,
-        /// The name that was likely meant.
+        /// The most similar known name.
         nearest: Option<&'static str>,
     },
-    /// The setting belongs to what logbus does not serve yet.
+    /// The setting belongs to a feature that logbus does not support yet.
     Awaits {
         /// The setting.
         name: String,
-        /// What it belongs to.
+        /// The unsupported feature.
         what: &'static str,
     },
-    /// Kafka knows the setting and logbus has no use for it.
+    /// The setting is a Kafka setting that has no effect in logbus.
     Ignored {
         /// The setting.
         name: String,
-        /// What it is about.
+        /// The setting's description.
         doc: &'static str,
     },
-    /// Kafka 4 took the setting away.
+    /// The setting was removed in Kafka 4.
     Removed(String),
 }
 
@@ -80,7 +80,7 @@ impl fmt::Display for Warning {
             }
             Warning::Unknown { name, nearest: None } => write!(f, "unknown setting {name}: it has no effect"),
             Warning::Awaits { name, what } => {
-                write!(f, "setting {name} has no effect yet: logbus does not serve {what}")
+                write!(f, "setting {name} has no effect yet: logbus does not support {what}")
             }
             Warning::Ignored { name, doc } => write!(f, "setting {name} has no effect in logbus: {doc}"),
             Warning::Removed(name) => write!(f, "setting {name} was removed in Kafka 4: it has no effect"),
@@ -88,10 +88,10 @@ impl fmt::Display for Warning {
     }
 }
 
-/// Settings of the authorizer. Kafka's brokers do not list them among their own.
+/// Authorizer settings, which Kafka does not list among the broker configs.
 const OF_AUTHORIZER: &[&str] = &["super.users", "allow.everyone.if.no.acl.found"];
 
-/// Settings of releases before Kafka 4 that still stand in many files.
+/// Settings from before Kafka 4 that many config files still contain.
 const REMOVED: &[&str] = &[
     "zookeeper.",
     "inter.broker.protocol.version",
@@ -122,7 +122,7 @@ fn without_mechanism(name: &str) -> &str {
     if is_per_mechanism { setting } else { name }
 }
 
-/// What there is to say of a setting by its name alone.
+/// Returns the warning for a setting name, if any.
 pub(super) fn warning(name: &str) -> Option<Warning> {
     let base = without_mechanism(table::listener_base_name(name).unwrap_or(name));
     match table::find(Scope::Broker, base) {

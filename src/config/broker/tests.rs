@@ -14,7 +14,7 @@ fn config(text: &str) -> BrokerConfig {
 }
 
 #[test]
-fn without_a_file_a_node_is_a_lone_broker_and_controller_on_loopback() {
+fn defaults_to_a_combined_node_on_loopback() {
     let config = BrokerConfig::standalone();
     assert_eq!(config.node_id(), BrokerId(1));
     assert_eq!(config.roles(), [Role::Broker, Role::Controller]);
@@ -27,12 +27,12 @@ fn without_a_file_a_node_is_a_lone_broker_and_controller_on_loopback() {
 }
 
 #[test]
-fn every_getter_agrees_with_the_type_of_its_row() {
+fn every_getter_matches_the_type_in_the_table() {
     assert!(call_every_getter(&BrokerConfig::standalone()) > 50);
 }
 
 #[test]
-fn a_server_properties_of_kafka_is_taken_as_it_is() {
+fn accepts_a_kafka_server_properties_unchanged() {
     let (config, warnings) = read(
         "process.roles=broker,controller\nnode.id=7\ncontroller.quorum.bootstrap.servers=localhost:9093\n\
          listeners=PLAINTEXT://:9092,CONTROLLER://:9093\ninter.broker.listener.name=PLAINTEXT\n\
@@ -66,7 +66,7 @@ fn unknown_names_warn_with_the_nearest_known_one() {
 }
 
 #[test]
-fn a_wrong_value_names_setting_and_rule() {
+fn invalid_value_error_names_the_setting_and_the_rule() {
     assert_eq!(
         read("num.partitions=0").unwrap_err().to_string(),
         "Invalid value 0 for configuration num.partitions: Value must be at least 1"
@@ -82,7 +82,7 @@ fn a_wrong_value_names_setting_and_rule() {
 }
 
 #[test]
-fn a_listener_on_every_address_needs_one_that_clients_can_use() {
+fn wildcard_listener_requires_an_advertised_address() {
     for (listener, host) in [("0.0.0.0", "0.0.0.0"), ("[::]", "::"), ("[0:0::0]", "0:0::0")] {
         let refused = read(&format!("listeners=PLAINTEXT://{listener}:9092")).unwrap_err();
         let ConfigError::Listener(ListenerError::NothingToAdvertise(l)) = &refused else { panic!("{refused}") };
@@ -99,7 +99,7 @@ fn a_listener_on_every_address_needs_one_that_clients_can_use() {
 }
 
 #[test]
-fn the_finer_unit_of_time_goes_before_the_coarser() {
+fn finer_time_unit_takes_precedence() {
     assert_eq!(config("").log_retention_ms(), 168 * 3_600_000);
     assert_eq!(config("log.retention.minutes=2").log_retention_ms(), 120_000);
     assert_eq!(config("log.retention.minutes=2\nlog.retention.ms=5").log_retention_ms(), 5);
@@ -109,7 +109,7 @@ fn the_finer_unit_of_time_goes_before_the_coarser() {
 }
 
 #[test]
-fn dynamic_settings_lie_over_the_file_the_brokers_own_on_top() {
+fn per_broker_config_overrides_cluster_default_and_file() {
     let file = config("log.cleaner.threads=2\nlog.retention.ms=7");
     let dynamic =
         file.with_dynamic([("log.cleaner.threads", "3"), ("log.retention.ms", "8")], [("log.cleaner.threads", "4")]);
@@ -120,7 +120,7 @@ fn dynamic_settings_lie_over_the_file_the_brokers_own_on_top() {
 }
 
 #[test]
-fn the_admin_daemon_has_the_protocol_of_the_listener_that_it_names() {
+fn admin_daemon_uses_the_protocol_of_the_named_listener() {
     let of = |text: &str| {
         let config = config(&format!(
             "listeners=SSL://:9092\nlistener.security.protocol.map=SSL:SSL,ADMIN:SASL_SSL\n\
@@ -135,7 +135,7 @@ fn the_admin_daemon_has_the_protocol_of_the_listener_that_it_names() {
 }
 
 #[test]
-fn the_older_broker_id_names_the_node_and_an_empty_admin_listener_turns_it_off() {
+fn broker_id_sets_node_id_and_empty_admin_listener_disables_the_daemon() {
     let config = config("broker.id=5\nlogbus.admin.listener=\n");
     assert_eq!(config.node_id(), BrokerId(5));
     assert_eq!(config.admin_listener(), None);
@@ -149,7 +149,7 @@ fn secrets_do_not_show_in_debug_output() {
 }
 
 #[test]
-fn settings_that_authentication_reads_draw_no_warning() {
+fn authentication_settings_cause_no_warning() {
     let (_, warnings) = read(
         "listener.name.a.oauthbearer.sasl.server.callback.handler.class=a.B\n\
          listener.name.a.oauthbearer.sasl.login.callback.handler.class=a.B\n\

@@ -95,7 +95,7 @@ fn the_allowlist_pattern_must_match_the_whole_variable_name() {
 }
 
 #[test]
-fn allowed_paths_cannot_be_left_by_dots_links_or_a_common_prefix() {
+fn allowed_paths_cannot_be_escaped_by_dots_links_or_a_common_prefix() {
     let secrets = Secrets::new();
     std::os::unix::fs::symlink(secrets.fill("@/open-not"), secrets.fill("@/open/link")).unwrap();
     let limits = "config.providers.file.param.allowed.paths=@/open\nconfig.providers.dir.param.allowed.paths=@/open";

@@ -2,10 +2,10 @@
 
 use crate::setting::{Setting, int, list};
 
-/// The rows, in reading order.
-#[rustfmt::skip] // one setting, one line
+/// The settings, in documentation order.
+#[rustfmt::skip] // one line per setting
 pub(super) const ROWS: &[Setting] = &[
-    int("interval.ms").default("300000").doc("Pause between two pushes of client metrics, in milliseconds."),
-    list("match").default("").doc("Which clients push, as selector=pattern pairs; empty matches all."),
-    list("metrics").default("").awaits("client metrics").doc("Prefixes of the metric names to push; empty pushes none, * all."),
+    int("interval.ms").default("300000").doc("How often clients push their metrics, in milliseconds."),
+    list("match").default("").doc("Clients that the subscription applies to, as selector=pattern pairs. An empty list matches all clients."),
+    list("metrics").default("").awaits("client metrics").doc("Name prefixes of the metrics to push. An empty list selects none, and `*` selects all."),
 ];

@@ -2,20 +2,20 @@
 
 use crate::setting::{Setting, boolean, int, short};
 
-/// The rows, in reading order.
-#[rustfmt::skip] // one setting, one line
+/// The settings, in documentation order.
+#[rustfmt::skip] // one line per setting
 pub(super) const ROWS: &[Setting] = &[
-    int("transaction.max.timeout.ms").default("900000").at_least(1).high().doc("Longest transaction timeout that a producer may ask for, in milliseconds."),
-    int("transactional.id.expiration.ms").default("604800000").at_least(1).high().doc("Silence after which a transactional id is forgotten, in milliseconds."),
-    int("transaction.abort.timed.out.transaction.cleanup.interval.ms").default("10000").at_least(1).low().doc("Pause between two looks for transactions that ran out of time, in milliseconds."),
-    int("transaction.remove.expired.transaction.cleanup.interval.ms").default("3600000").at_least(1).low().doc("Pause between two looks for expired transactional ids, in milliseconds."),
-    boolean("transaction.partition.verification.enable").default("true").low().cluster_wide().doc("Check that a partition was added to the transaction before records of it are taken."),
-    boolean("transaction.two.phase.commit.enable").default("false").low().doc("Let clients take part in two-phase commit, with transactions that never time out."),
-    int("transaction.state.log.load.buffer.size").default("5242880").at_least(1).high().doc("Bytes read at a time when a coordinator loads a partition of __transaction_state."),
-    int("transaction.state.log.min.isr").default("2").at_least(1).high().doc("In-sync replicas that __transaction_state asks for."),
-    int("transaction.state.log.num.partitions").default("50").at_least(1).high().doc("Partitions of __transaction_state; must not change once it exists."),
-    short("transaction.state.log.replication.factor").default("3").at_least(1).high().doc("Replicas of __transaction_state."),
+    int("transaction.max.timeout.ms").default("900000").at_least(1).high().doc("Maximum transaction timeout that a producer can request, in milliseconds."),
+    int("transactional.id.expiration.ms").default("604800000").at_least(1).high().doc("Time after which an unused transactional id expires, in milliseconds."),
+    int("transaction.abort.timed.out.transaction.cleanup.interval.ms").default("10000").at_least(1).low().doc("Interval between checks for timed-out transactions, in milliseconds."),
+    int("transaction.remove.expired.transaction.cleanup.interval.ms").default("3600000").at_least(1).low().doc("Interval between checks for expired transactional ids, in milliseconds."),
+    boolean("transaction.partition.verification.enable").default("true").low().cluster_wide().doc("Verifies that a partition was added to the transaction before accepting transactional records for it."),
+    boolean("transaction.two.phase.commit.enable").default("false").low().doc("Allows clients to use two-phase commit, whose transactions never time out."),
+    int("transaction.state.log.load.buffer.size").default("5242880").at_least(1).high().doc("Size of each read when a coordinator loads a __transaction_state partition, in bytes."),
+    int("transaction.state.log.min.isr").default("2").at_least(1).high().doc("Minimum ISR size of __transaction_state."),
+    int("transaction.state.log.num.partitions").default("50").at_least(1).high().doc("Partition count of __transaction_state. Do not change it after the topic is created."),
+    short("transaction.state.log.replication.factor").default("3").at_least(1).high().doc("Replication factor of __transaction_state."),
     int("transaction.state.log.segment.bytes").default("104857600").at_least(1).high().doc("Segment size of __transaction_state, in bytes."),
-    int("add.partitions.to.txn.retry.backoff.ms").default("20").at_least(1).high().doc("Pause before the server tries again to add a partition to a transaction, in milliseconds."),
-    int("add.partitions.to.txn.retry.backoff.max.ms").default("100").at_least(0).high().doc("Longest time for which the server tries to add a partition to a transaction, in milliseconds."),
+    int("add.partitions.to.txn.retry.backoff.ms").default("20").at_least(1).high().doc("Backoff before the broker retries adding a partition to a transaction, in milliseconds."),
+    int("add.partitions.to.txn.retry.backoff.max.ms").default("100").at_least(0).high().doc("How long the broker keeps trying to add a partition to a transaction, in milliseconds."),
 ];

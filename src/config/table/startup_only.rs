@@ -1,0 +1,12 @@
+//! Settings that are dynamic in Kafka but not in logbus.
+
+/// Settings whose dynamic values AlterConfigs stores but the broker never applies: it reads them from its static config at
+/// startup. Their rows keep Kafka's update mode, which DescribeConfigs reports.
+pub(crate) const STARTUP_ONLY: &[&str] = &[
+    "num.recovery.threads.per.data.dir",
+    "sasl.login.refresh.buffer.seconds",
+    "sasl.login.refresh.min.period.seconds",
+    "sasl.login.refresh.window.factor",
+    "sasl.login.refresh.window.jitter",
+    "sasl.mechanism.inter.broker.protocol",
+];
