@@ -1,5 +1,7 @@
-//! The protocol's APIs, one file a family: take a decoded request, ask the runtime, give a response.
-//! Every request passes `gate`, which finds its row in `table`.
+//! Handlers for the Kafka APIs, one module per family. A handler takes a decoded request, calls the runtime and returns
+//! a response.
+//!
+//! Every request passes through `pipeline`, which looks up its API in `table`.
 
 pub mod acls;
 pub mod api_versions;

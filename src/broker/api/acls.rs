@@ -16,20 +16,23 @@ use logbus_wire::messages::describe_acls::{
     AclDescription, DescribeAclsRequest, DescribeAclsResource, DescribeAclsResponse,
 };
 
-/// How long an answer waits for this broker to know what was changed. The change holds in any case.
+/// Maximum time to wait for this broker to apply an ACL change before responding. The change is committed either way.
 const LONGEST_WAIT: Duration = Duration::from_secs(5);
 
 fn no_authorizer() -> Refusal {
     Refusal::new(ErrorCode::SecurityDisabled, "No Authorizer is configured.")
 }
 
-/// Serves DescribeAcls.
+/// Handles DescribeAcls.
 pub async fn describe(broker: Arc<Broker>, _: Call, request: DescribeAclsRequest) -> DescribeAclsResponse {
     let filter = AclFilter::from(&request);
     let refusal = if !broker.access.is_on() {
         Some(no_authorizer())
     } else if filter.is_unknown() {
-        Some(Refusal::new(ErrorCode::InvalidRequest, "The filter has words that this version does not know."))
+        Some(Refusal::new(
+            ErrorCode::InvalidRequest,
+            "The filter contains values that this broker version does not support.",
+        ))
     } else {
         None
     };
@@ -62,17 +65,18 @@ pub async fn describe(broker: Arc<Broker>, _: Call, request: DescribeAclsRequest
     DescribeAclsResponse { error_message: None, resources, ..DescribeAclsResponse::default() }
 }
 
-/// Serves CreateAcls.
+/// Handles CreateAcls.
 pub async fn create(broker: Arc<Broker>, call: Call, request: CreateAclsRequest) -> CreateAclsResponse {
     change(broker, call, request).await
 }
 
-/// Serves DeleteAcls.
+/// Handles DeleteAcls.
 pub async fn delete(broker: Arc<Broker>, call: Call, request: DeleteAclsRequest) -> DeleteAclsResponse {
     change(broker, call, request).await
 }
 
-/// Has entries changed. What this broker is asked behind the answer is judged by them, where it decides itself.
+/// Forwards an ACL change to the controller and waits for it to apply locally, so that this broker authorizes later
+/// requests against the new ACLs.
 async fn change<R: Forwarded + Refusable>(broker: Arc<Broker>, call: Call, request: R) -> R::Response {
     if !broker.access.is_on() {
         return request.refused(&no_authorizer());

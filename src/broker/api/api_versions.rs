@@ -1,4 +1,4 @@
-//! ApiVersions (API 18): what this broker serves. Its refusal of an unknown version is itself an answer (KIP-511).
+//! ApiVersions (API 18). Unlike other APIs, an unsupported version gets an error response (KIP-511).
 
 use bytes::Bytes;
 
@@ -12,27 +12,27 @@ use logbus_wire::codec::Reader;
 use logbus_wire::messages::api_versions::{ApiVersion, ApiVersionsRequest, ApiVersionsResponse};
 use logbus_wire::schema::Message as _;
 
-/// Produce versions 0 to 2 are refused but advertised: librdkafka before 2.11 takes their absence to mean that the
-/// broker cannot decompress (KAFKA-18659).
+/// Produce versions 0 to 2 are rejected but still advertised: without them, librdkafka before 2.11 assumes that the
+/// broker does not support compression (KAFKA-18659).
 const ADVERTISED_PRODUCE_MIN: i16 = 0;
 
-/// What a client sends that does not know yet which node it will find.
+/// The node id sent by a client that does not know which node it is connecting to.
 const NO_NODE: i32 = -1;
 
-/// The range to advertise.
+/// Returns the version range to advertise for an API.
 fn range(key: ApiKey) -> ApiVersion {
     let versions = key.versions();
     let min = if key == ApiKey::Produce { ADVERTISED_PRODUCE_MIN } else { *versions.start() };
     ApiVersion { api_key: key.code(), min_version: min, max_version: *versions.end() }
 }
 
-/// The answer to a version this broker does not know: version 0 of the response, naming the range of ApiVersions alone.
+/// Builds the response to an unsupported version. It is sent as version 0 and lists only the range of ApiVersions.
 pub fn unsupported() -> ApiVersionsResponse {
     let api_keys = vec![range(ApiKey::ApiVersions)];
     ApiVersionsResponse { error_code: ErrorCode::UnsupportedVersion.code(), api_keys, ..Default::default() }
 }
 
-/// Whether a client's name or version has the form KIP-511 asks for.
+/// Returns whether a client software name or version is valid under KIP-511.
 fn is_legal_software(text: &str) -> bool {
     let edge = |b: Option<&u8>| b.is_some_and(u8::is_ascii_alphanumeric);
     let bytes = text.as_bytes();
@@ -41,8 +41,9 @@ fn is_legal_software(text: &str) -> bool {
         && bytes.iter().all(|b| b.is_ascii_alphanumeric() || matches!(b, b'-' | b'.'))
 }
 
-/// Judges what a client says of itself, and of the node it means to have reached: one that remembers another node at this
-/// address is to look for its cluster again (KIP-1242). Controllers are found by other means, and do not compare.
+/// Validates the client's software name and version, and the cluster and node that it expects. A client that expects
+/// another node at this address must rebootstrap (KIP-1242). Controller listeners skip that comparison, because
+/// controllers are discovered differently.
 fn check(request: &ApiVersionsRequest, version: i16, face: Face, cluster_id: &str, node: BrokerId) -> ErrorCode {
     let named = is_legal_software(&request.client_software_name) && is_legal_software(&request.client_software_version);
     if version >= 3 && !named {
@@ -58,8 +59,9 @@ fn check(request: &ApiVersionsRequest, version: i16, face: Face, cluster_id: &st
     }
 }
 
-/// Serves ApiVersions. What clients say of themselves is not in the answer, so that one serves all until the features move.
-/// `served` names what the side of the node has that was asked.
+/// Handles ApiVersions. `served` returns the APIs of a listener role.
+///
+/// The response does not depend on the client, so it is cached until the features change.
 pub fn serve<K: Iterator<Item = ApiKey>>(
     service: &mut Service,
     call: Call,
@@ -109,7 +111,7 @@ mod tests {
     }
 
     #[test]
-    fn a_client_that_meant_another_node_is_sent_back_to_its_bootstrap_servers() {
+    fn requires_rebootstrap_if_client_expects_another_node() {
         let ask = |cluster: Option<&str>, node_id, face| {
             let request = ApiVersionsRequest {
                 client_software_name: "a".into(),
@@ -128,7 +130,7 @@ mod tests {
     }
 
     #[test]
-    fn an_unknown_version_is_answered_with_the_range_of_this_api() {
+    fn unsupported_version_returns_the_api_versions_range() {
         let response = unsupported();
         assert_eq!(response.error_code, 35);
         assert_eq!(response.api_keys.len(), 1);

@@ -1,4 +1,4 @@
-//! What the handlers of groups and coordinators ask of the broker: who asks, and which topics there are.
+//! The broker services that the group and coordinator handlers need: request context and topic lookup.
 
 use std::sync::Arc;
 
@@ -13,10 +13,10 @@ use crate::runtime::origin::Origin;
 use logbus_model::{ErrorCode, PartitionId, Uuid};
 use logbus_wire::messages::create_topics::CreateTopicsRequest;
 
-/// How long the controller may take to create an internal topic.
+/// Timeout for the controller to create an internal topic.
 const CREATE_TIMEOUT_MS: i32 = 30_000;
 
-/// Where a request comes from, as groups note it.
+/// Builds the group coordinator's context for a request.
 pub fn context(broker: &Broker, call: &Call) -> RequestContext {
     let context = RequestContext::new(call.version, call.origin.client_id.as_deref(), call.origin.peer.ip());
     RequestContext { rights: broker.rights(&call.origin), ..context }
@@ -36,11 +36,11 @@ impl TopicLookup for Broker {
     }
 }
 
-/// The coordinators' topics, as clients of one listener reach them.
+/// The coordinators' internal topics, with leader endpoints for one listener.
 pub struct CoordinatorTopics<'a> {
     /// The broker.
     pub broker: &'a Arc<Broker>,
-    /// Who asks.
+    /// The origin of the request.
     pub origin: &'a Arc<Origin>,
 }
 
@@ -57,7 +57,7 @@ impl InternalTopics for CoordinatorTopics<'_> {
 
     fn request_creation(&self, topic: &str) {
         let Some(spec) = internal_topics::spec(topic, &self.broker.config) else { return };
-        // The broker needs it, whoever asks.
+        // The broker creates the topic on its own authority, whatever the client's ACLs.
         let origin = Origin { is_own: true, ..(**self.origin).clone() };
         let (broker, topic) = (Arc::clone(self.broker), topic.to_owned());
         tokio::spawn(async move {
@@ -66,14 +66,14 @@ impl InternalTopics for CoordinatorTopics<'_> {
             let answer = broker.controller.forward(&origin, request).await;
             match answer.map(|a| a.answer.topics.into_iter().next()) {
                 Ok(Some(made)) => match ErrorCode::from_code(made.error_code) {
-                    ErrorCode::None => info!(topic, "internal topic created"),
+                    ErrorCode::None => info!(topic, "created internal topic"),
                     ErrorCode::TopicAlreadyExists => {}
                     code => {
                         limited!(warn, topic, %code, message = made.error_message, "cannot create the internal topic")
                     }
                 },
                 Ok(None) => {}
-                // No controller: told of elsewhere, and the client asks again.
+                // There is no active controller. That is logged elsewhere, and the client retries.
                 Err(refusal) if refusal.code == ErrorCode::RequestTimedOut => {}
                 Err(refusal) => {
                     limited!(warn, topic, reason = %refusal.text(), "cannot create the internal topic")

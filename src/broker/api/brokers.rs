@@ -1,4 +1,4 @@
-//! UnregisterBroker (64) and UnregisterController (94): to the controller.
+//! UnregisterBroker (64) and UnregisterController (94), which are forwarded to the controller.
 
 use std::sync::Arc;
 
@@ -8,13 +8,13 @@ use crate::runtime::broker::Broker;
 use logbus_wire::messages::unregister_broker::{UnregisterBrokerRequest, UnregisterBrokerResponse};
 use logbus_wire::messages::unregister_controller::{UnregisterControllerRequest, UnregisterControllerResponse};
 
-/// Serves UnregisterBroker.
+/// Handles UnregisterBroker.
 pub async fn unregister(broker: Arc<Broker>, call: Call, request: UnregisterBrokerRequest) -> UnregisterBrokerResponse {
     let done = broker.controller.forward(&call.origin, request.clone()).await;
     done.map_or_else(|refusal| request.refused(&refusal), |done| done.answer)
 }
 
-/// Serves UnregisterController.
+/// Handles UnregisterController.
 pub async fn unregister_controller(
     broker: Arc<Broker>,
     call: Call,

@@ -1,4 +1,4 @@
-//! The vocabulary of the table: a request, what its handler works with, and what becomes of it.
+//! Types shared by all handlers: the request context, the connection's services and the outcome of a request.
 
 use std::future::Future;
 use std::pin::Pin;
@@ -16,63 +16,63 @@ use logbus_wire::api::ApiKey;
 use logbus_wire::codec::Reader;
 use logbus_wire::schema::{Message, Request};
 
-/// What becomes of a request.
+/// The outcome of a request.
 #[derive(Debug)]
 pub enum Answer {
-    /// Bytes to send.
+    /// A response to send.
     Send(Response),
-    /// Bytes for another broker, which no quota holds back.
+    /// A response to another broker, exempt from quotas.
     Exempt(Response),
-    /// Bytes to send, if the request wants an answer. A quota of bytes asks its client for a pause of so many milliseconds.
+    /// A response, if the request expects one, and the throttle time in milliseconds imposed by a byte-rate quota.
     Held(Option<Response>, u32),
-    /// The request wants no answer (acks=0).
+    /// The request expects no response (acks=0).
     Nothing,
-    /// The connection must end, for this reason.
+    /// Close the connection, for the given reason.
     Close(String),
-    /// The connection must end once this is sent, if there is anything to say. Whoever decided it has said why in the log.
+    /// Send the response, if any, and then close the connection. The reason has already been logged.
     Last(Option<Response>),
 }
 
-/// An answer, or the work that leads to it.
+/// The outcome of a request, or a future that produces it.
 pub enum Dispatched {
-    /// It is here.
+    /// The outcome is ready.
     Now(Answer),
-    /// It comes. Nothing is done before the future is polled, and that happens in the order of the requests.
+    /// The outcome is pending. No work starts until the future is polled, and futures are polled in request order.
     Later(Pin<Box<dyn Future<Output = Answer> + Send>>),
-    /// There is work that no later request of the connection may overtake; what becomes of the request is known then.
+    /// Work that must finish before any later request on the connection is dispatched.
     First(Pin<Box<dyn Future<Output = Dispatched> + Send>>),
 }
 
-/// The facts about a request that handlers need beside its body. Cheap to clone.
+/// The header fields and origin of a request. Cheap to clone.
 #[derive(Clone, Debug)]
 pub struct Call {
     /// The API.
     pub key: ApiKey,
-    /// Its version.
+    /// The API version.
     pub version: i16,
-    /// What the answer repeats.
+    /// The correlation id to echo in the response.
     pub correlation_id: i32,
-    /// Who asks.
+    /// The client that sent the request.
     pub origin: Arc<Origin>,
 }
 
 impl Call {
-    /// The request as far as its answer depends on it.
+    /// Returns the response cache key: the parts of the request that the response depends on.
     pub fn question(&self, body: Bytes) -> Question {
         Question { api: self.key, version: self.version, listener: Arc::clone(&self.origin.listener), body }
     }
 }
 
-/// What the requests of a connection are served with.
+/// The per-connection state that handlers use.
 #[derive(Debug)]
 pub struct Service {
     /// The broker.
     pub broker: Arc<Broker>,
-    /// When a broker's heartbeats come through the connection.
+    /// Set if the connection carries a broker's heartbeats.
     pub lifeline: Option<Lifeline>,
 }
 
-/// Ends the connection.
+/// Closes the connection.
 pub fn close(reason: String) -> Dispatched {
     Dispatched::Now(Answer::Close(reason))
 }
@@ -82,15 +82,15 @@ pub(super) fn unsupported_version(key: ApiKey, version: i16) -> Dispatched {
     let (min, max) = key.versions().into_inner();
     let advice =
         if version < min { "upgrade the client" } else { "let the client negotiate versions with ApiVersions" };
-    close(format!("version {version} of {key} is not served (supported: {min} to {max}); {advice}"))
+    close(format!("version {version} of {key} is not supported (supported: {min} to {max}); {advice}"))
 }
 
-/// Answers with a message that is there.
+/// Responds immediately with a message.
 pub fn now<M: Message>(call: &Call, message: &M) -> Dispatched {
     Dispatched::Now(Answer::Send(Response::encode(message, call.key, call.version, call.correlation_id)))
 }
 
-/// Decodes the body, and closes the connection of a client that sent another thing.
+/// Decodes the request body and passes it to `serve`. Closes the connection if the body is malformed.
 pub fn decoded<R: Request>(call: &Call, mut input: Reader, serve: impl FnOnce(R) -> Dispatched) -> Dispatched {
     match R::read(&mut input, call.version) {
         Ok(request) => serve(request),
@@ -98,7 +98,7 @@ pub fn decoded<R: Request>(call: &Call, mut input: Reader, serve: impl FnOnce(R)
     }
 }
 
-/// Decodes the body and answers when the handler's future is done.
+/// Decodes the request body and responds when the handler's future completes.
 pub fn later<R, F, Fut>(service: &Service, call: Call, input: Reader, handler: F) -> Dispatched
 where
     R: Request + Send + 'static,
@@ -108,7 +108,7 @@ where
     decoded::<R>(&call.clone(), input, |request| answer_later(service, call, request, handler))
 }
 
-/// Answers a request when the handler's future is done.
+/// Responds to a decoded request when the handler's future completes.
 pub fn answer_later<R, F, Fut>(service: &Service, call: Call, request: R, handler: F) -> Dispatched
 where
     R: Request + Send + 'static,

@@ -1,8 +1,9 @@
-//! What requests change, for the audit trail: a line for each thing that one is about, with what became of it.
+//! Audit log entries for requests that change something: one entry per affected resource, with its outcome.
 //!
-//! Each request says it of itself and its answer ([`Changes`]), so that a line tells what was done and not what was asked for.
+//! Entries are derived from both the request and its response ([`Audited`]), so they record what happened, not what was
+//! requested.
 //!
-//! It and `call` name each other: every request that is decoded there is watched from here.
+//! This module and `call` depend on each other, because every request decoded there is audited here.
 
 mod rights;
 mod topics;
@@ -26,29 +27,29 @@ use logbus_state::metadata::ConfigKind;
 use logbus_wire::api::ApiKey;
 use logbus_wire::schema::Request;
 
-/// What stands in the place of a secret (`Password.HIDDEN`).
+/// The placeholder for a secret (`Password.HIDDEN`).
 const HIDDEN: &str = "[hidden]";
 
-/// A request that changes something.
+/// A request whose changes are written to the audit log.
 pub(super) trait Changes: Request + Clone + Send {
-    /// What it changed, by the answer to it; nothing where it was a trial.
+    /// Returns the changes that the response reports. A `validate_only` request has none.
     fn changes(&self, answer: &Self::Response) -> Vec<Change>;
 }
 
-/// Finds out from an answer what a request changed.
+/// Derives a request's changes from its response.
 pub(super) type Tell = Box<dyn FnOnce(&dyn Any) -> Vec<Change> + Send>;
 
-/// A request that is under way, and that the trail is to tell of.
+/// An in-flight request that will be written to the audit log.
 pub(super) struct Watch {
     audit: Arc<Audit>,
     origin: Arc<Origin>,
     key: ApiKey,
-    /// Whether this node's authorizer judged the request, and told of what it denied.
+    /// Whether this node's authorizer evaluated the request, and so has already logged any denials.
     is_judged: bool,
     tell: Tell,
 }
 
-/// Keeps what the trail needs of a request; nothing where there is no trail, or the request changes nothing.
+/// Captures a request for the audit log. Returns `None` if changes are not audited or the request changes nothing.
 #[inline]
 pub(super) fn watch(broker: &Broker, call: &Call, request: &dyn Any) -> Option<Watch> {
     if !broker.audit.wants(Kind::Changes) {
@@ -61,7 +62,7 @@ pub(super) fn watch(broker: &Broker, call: &Call, request: &dyn Any) -> Option<W
 }
 
 impl Watch {
-    /// Tells of what became of it.
+    /// Writes the request's changes to the audit log.
     pub(super) fn tell(self, answer: &dyn Any) {
         let mut changes = (self.tell)(answer);
         changes.retain(|change| !(self.is_judged && is_denial(change.error)));
@@ -82,18 +83,19 @@ pub(super) fn capture<R: Changes>(request: &dyn Any) -> Option<Tell> {
     Some(Box::new(tell))
 }
 
-/// A change of something that has a name.
+/// Builds a change to a named resource.
 fn change(operation: Operation, kind: &'static str, name: &str, error: i16, changes: Value) -> Change {
     let changes = if let Value::Object(changes) = changes { changes } else { Map::new() };
     Change { operation, kind, name: Some(name.to_owned()), error: ErrorCode::from_code(error), changes }
 }
 
-/// The first error among those of partitions, or none.
+/// Returns the first nonzero error code, or 0.
 fn first_error(codes: impl IntoIterator<Item = i16>) -> i16 {
     codes.into_iter().find(|code| *code != 0).unwrap_or_default()
 }
 
-/// What a setting gets, as far as it may be told. What nobody knows may be a secret.
+/// Returns the value to log for a config change. Values of sensitive configs are hidden, as are those of unknown
+/// configs, which may be secrets.
 fn told(kind: Option<ConfigKind>, name: &str, op: ConfigOp, value: Option<&str>) -> Value {
     let setting = kind.and_then(|kind| {
         let base = if kind == ConfigKind::Broker { table::listener_base_name(name).unwrap_or(name) } else { name };

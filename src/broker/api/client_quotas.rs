@@ -48,14 +48,14 @@ impl Refusable for AlterClientQuotasRequest {
     }
 }
 
-/// Which names of a kind are asked for.
+/// The names that a filter component matches.
 enum Match<'a> {
-    /// This one, or the one for all others.
+    /// One name, or the default entity for `None`.
     Exactly(Option<&'a str>),
     Any,
 }
 
-/// Reads a filter (`ClientQuotasImage.describe`).
+/// Validates and parses a filter (`ClientQuotasImage.describe`).
 fn filter(components: &[ComponentData]) -> Result<BTreeMap<&str, Match<'_>>, Refusal> {
     let invalid = |text: String| Err(Refusal::new(ErrorCode::InvalidRequest, text));
     let mut filter: BTreeMap<&str, Match<'_>> = BTreeMap::new();
@@ -118,7 +118,7 @@ fn describe_in(image: &MetadataImage, request: &DescribeClientQuotasRequest) -> 
     DescribeClientQuotasResponse { entries: Some(entries.collect()), ..DescribeClientQuotasResponse::default() }
 }
 
-/// Serves DescribeClientQuotas.
+/// Handles DescribeClientQuotas.
 pub async fn describe(
     broker: Arc<Broker>,
     _: Call,
@@ -127,7 +127,7 @@ pub async fn describe(
     describe_in(&broker.metadata.image(), &request)
 }
 
-/// Serves AlterClientQuotas.
+/// Handles AlterClientQuotas.
 pub async fn alter(broker: Arc<Broker>, call: Call, request: AlterClientQuotasRequest) -> AlterClientQuotasResponse {
     match broker.controller.forward(&call.origin, request.clone()).await {
         Ok(done) => done.answer,
@@ -173,7 +173,7 @@ mod tests {
     }
 
     #[test]
-    fn a_filter_finds_entities_that_have_its_parts_and_a_strict_one_no_others() {
+    fn strict_filters_match_only_entities_without_other_components() {
         let found = |components: &[_], strict| ask(components, strict).entries.unwrap().len();
         assert_eq!([found(&[], false), found(&[], true)], [6, 0]);
         let alice = ("user", 0, Some("alice"));
@@ -185,7 +185,7 @@ mod tests {
     }
 
     #[test]
-    fn a_filter_that_makes_no_sense_is_refused() {
+    fn rejects_invalid_filters() {
         let name = Some("x");
         for (components, code) in [
             (&[("", 2, None)][..], ErrorCode::InvalidRequest),

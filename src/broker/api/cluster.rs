@@ -19,7 +19,7 @@ use logbus_wire::messages::init_producer_id::{InitProducerIdRequest, InitProduce
 const BROKERS: i8 = 1;
 const CONTROLLERS: i8 = 2;
 
-/// Serves DescribeCluster.
+/// Handles DescribeCluster.
 pub async fn describe(broker: Arc<Broker>, call: Call, request: DescribeClusterRequest) -> DescribeClusterResponse {
     let refuse = |code: ErrorCode, text: String| DescribeClusterResponse {
         error_code: code.code(),
@@ -61,7 +61,7 @@ pub async fn describe(broker: Arc<Broker>, call: Call, request: DescribeClusterR
     }
 }
 
-/// Serves DescribeCluster on a controllers' listener: the controllers that are registered (KIP-919).
+/// Handles DescribeCluster on a controller listener, where it lists the registered controllers (KIP-919).
 pub async fn describe_controllers(
     broker: Arc<Broker>,
     call: Call,
@@ -110,13 +110,13 @@ fn replica(progress: ReplicaProgress) -> ReplicaState {
     }
 }
 
-/// Serves DescribeQuorum, which knows one partition.
+/// Handles DescribeQuorum, which supports only the metadata partition.
 pub async fn describe_quorum(broker: Arc<Broker>, _: Call, request: DescribeQuorumRequest) -> DescribeQuorumResponse {
-    // The leader alone knows how far the others are.
+    // Only the leader knows the progress of the other replicas.
     let (error_code, error_message) = match broker.controller.describe_quorum(request.clone()).await {
         Ok(Some(answer)) => return answer,
         Ok(None) => (ErrorCode::None.code(), None),
-        // Clients look no further than the code; who asks what is wrong is told what this node knows beside it.
+        // Clients stop at the error code. Diagnostic tools also get this node's local view of the quorum.
         Err(refusal) => (refusal.code.code(), Some(refusal.text())),
     };
     let status = broker.controller.quorum().status();
@@ -155,8 +155,8 @@ pub async fn describe_quorum(broker: Arc<Broker>, _: Call, request: DescribeQuor
     DescribeQuorumResponse { error_code, error_message, topics: topics.collect(), nodes: nodes.collect() }
 }
 
-/// Serves InitProducerId. A producer without transactions gets an id that nobody had, with epoch 0, also one that names the
-/// id it had before (KIP-360 lets clients raise their epochs themselves).
+/// Handles InitProducerId. A non-transactional producer always gets a new id with epoch 0, even if it sends its
+/// previous id, because KIP-360 lets clients bump their own epoch.
 pub async fn init_producer_id(
     broker: Arc<Broker>,
     call: Call,
@@ -174,7 +174,7 @@ pub async fn init_producer_id(
             let may_prepare = |id| rights.check(Operation::TwoPhaseCommit, ResourceType::TransactionalId, id);
             if request.enable2_pc { may_prepare(id) } else { Ok(()) }
         }),
-        // Who may write to some topic may do so with idempotence (KIP-679).
+        // Write access to any topic implies permission for idempotent writes (KIP-679).
         None if rights.allow_somewhere(Operation::Write, ResourceType::Topic)
             || rights.grant_cluster(Operation::IdempotentWrite) =>
         {

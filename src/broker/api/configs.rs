@@ -25,14 +25,14 @@ use logbus_wire::messages::list_config_resources::{
 };
 use logbus_wire::messages::{alter_configs, incremental_alter_configs};
 
-/// Loggers of a JVM broker; logbus has none to configure.
+/// The resource type for a JVM broker's loggers, which logbus does not have.
 const BROKER_LOGGER: i8 = 8;
 
 fn invalid(text: impl Into<String>) -> Refusal {
     Refusal::new(ErrorCode::InvalidRequest, text)
 }
 
-/// Serves DescribeConfigs: every setting of each resource, or those asked for.
+/// Handles DescribeConfigs. Returns the requested configs of each resource, or all if none are named.
 pub async fn describe(broker: Arc<Broker>, call: Call, request: DescribeConfigsRequest) -> DescribeConfigsResponse {
     let image = broker.metadata.image();
     let rights = broker.access.rights(&image, &call.origin);
@@ -128,17 +128,17 @@ fn described_entry(entry: ConfigEntry, synonyms: bool, documentation: bool) -> D
     }
 }
 
-/// One resource of either alter request, in the newer one's words.
+/// One resource of an AlterConfigs or IncrementalAlterConfigs request, in the incremental form.
 struct Change {
     kind: i8,
     name: String,
-    /// Name, operation and value.
+    /// The name, operation and value of each config.
     configs: Vec<(String, i8, Option<String>)>,
 }
 
 type Outcome = (Result<(), Refusal>, i8, String);
 
-/// Checks what needs no controller, sends the rest there, and gives the results in the order asked.
+/// Validates the changes locally, forwards the valid ones to the controller, and returns the results in request order.
 async fn alter(
     broker: &Broker,
     call: &Call,
@@ -192,11 +192,12 @@ async fn alter(
         .collect()
 }
 
-/// What whoever asks may do: to what this broker judges, and to what the controller does.
+/// The client's permissions, for changes that this broker authorizes and for those that the controller applies.
 struct Asking {
     own: Rights,
     here: Rights,
-    /// Brokers judge their own settings; a controller decides for all of them.
+    /// The listener role. A broker accepts only its own broker configs, whereas a controller accepts those of any
+    /// broker.
     face: Face,
 }
 
@@ -244,7 +245,7 @@ fn check(broker: &Broker, rights: &Asking, change: &Change, replace_all: bool) -
     Ok(alteration)
 }
 
-/// Settings of brokers are checked by the one that is asked as well: the controller does not know the file below them
+/// Validates a broker config change locally, because the controller cannot see the properties file that it overrides
 /// (`ConfigAdminManager.validateBrokerConfigChange`).
 fn check_own(broker: &Broker, alteration: &AlterConfigs) -> Result<(), Refusal> {
     let (image, rules) = (broker.metadata.image(), TableRules::new((*broker.config).clone()));
@@ -272,7 +273,7 @@ fn told(outcome: &Result<(), Refusal>) -> (i16, Option<String>) {
     }
 }
 
-/// Serves IncrementalAlterConfigs.
+/// Handles IncrementalAlterConfigs.
 pub async fn alter_incrementally(
     broker: Arc<Broker>,
     call: Call,
@@ -292,7 +293,7 @@ pub async fn alter_incrementally(
     IncrementalAlterConfigsResponse { responses: responses.collect(), ..IncrementalAlterConfigsResponse::default() }
 }
 
-/// Serves AlterConfigs, which replaces everything that was set.
+/// Handles AlterConfigs, which replaces all overrides of a resource.
 pub async fn alter_all(
     broker: Arc<Broker>,
     call: Call,
@@ -312,7 +313,7 @@ pub async fn alter_all(
     AlterConfigsResponse { responses: responses.collect(), ..AlterConfigsResponse::default() }
 }
 
-/// Serves ListConfigResources; version 0 knew client metrics alone.
+/// Handles ListConfigResources. Version 0 lists only client metrics resources.
 pub async fn list_resources(
     broker: Arc<Broker>,
     call: Call,

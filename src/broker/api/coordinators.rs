@@ -1,17 +1,18 @@
-//! FindCoordinator (10): which broker leads the partition of an internal topic that a key hashes to.
+//! FindCoordinator (10). The coordinator of a key is the leader of the internal topic partition that the key hashes to.
 
 use super::group_context::{Endpoint, InternalTopics, RequestContext};
 use logbus_model::acl::{Operation, ResourceType};
 use logbus_model::{ErrorCode, OFFSETS_TOPIC, TRANSACTIONS_TOPIC, partition_for_coordinator};
 use logbus_wire::messages::find_coordinator::{Coordinator, FindCoordinatorRequest, FindCoordinatorResponse};
 
-/// First version that asks for several keys at once (KIP-699).
+/// The first version that supports multiple keys (KIP-699).
 const BATCHED: i16 = 4;
 
-/// The kind of key that is a transactional id.
+/// The key type of a transactional id.
 const TRANSACTION: i8 = 1;
 
-/// Handles FindCoordinator. A topic that does not exist yet is asked for, and the client told to come again.
+/// Handles FindCoordinator. If the internal topic does not exist yet, requests its creation and returns a retriable
+/// error.
 pub fn find_coordinator(
     topics: &dyn InternalTopics,
     cx: &RequestContext,
@@ -91,7 +92,7 @@ mod tests {
     }
 
     #[test]
-    fn a_key_leads_to_the_leader_of_its_partition() {
+    fn coordinator_is_the_leader_of_the_keys_partition() {
         let cluster = Cluster { partitions: Some(50), ..Cluster::default() };
         let old = ask(&cluster, 2, 0, &["console-consumer-1"]);
         assert_eq!((old.error_code, old.node_id, &*old.host, old.port), (0, 24, OFFSETS_TOPIC, 9));
@@ -101,14 +102,14 @@ mod tests {
     }
 
     #[test]
-    fn a_transactional_id_leads_to_a_partition_of_its_own_topic() {
+    fn transactional_ids_map_to_the_transaction_topic() {
         let cluster = Cluster { partitions: Some(50), ..Cluster::default() };
         let found = &ask(&cluster, 6, TRANSACTION, &["a"]).coordinators[0];
         assert_eq!((found.error_code, found.node_id, &*found.host), (0, 97 % 50, TRANSACTIONS_TOPIC));
     }
 
     #[test]
-    fn a_topic_that_is_missing_is_asked_for() {
+    fn requests_creation_of_a_missing_topic() {
         let cluster = Cluster::default();
         let answer = ask(&cluster, 6, 0, &["g"]);
         let found = &answer.coordinators[0];
@@ -117,13 +118,13 @@ mod tests {
     }
 
     #[test]
-    fn a_partition_without_a_leader_has_no_coordinator_for_now() {
+    fn leaderless_partition_has_no_coordinator() {
         let cluster = Cluster { partitions: Some(2), ..Cluster::default() };
         assert_eq!(ask(&cluster, 4, 0, &["a"]).coordinators[0].error_code, 15);
     }
 
     #[test]
-    fn other_kinds_of_keys_are_refused() {
+    fn rejects_other_key_types() {
         let cluster = Cluster { partitions: Some(1), ..Cluster::default() };
         assert_eq!(ask(&cluster, 6, 2, &["g:t:0"]).coordinators[0].error_code, 42);
         assert_eq!(ask(&cluster, 1, 9, &["g"]).error_code, 42);

@@ -1,4 +1,4 @@
-//! `docs/apis.md`, written from the table.
+//! Generates `docs/apis.md` from the API table.
 
 use std::fmt::Write as _;
 
@@ -6,15 +6,18 @@ use super::table::{Api, Quota, TABLE};
 use crate::runtime::origin::Face;
 use logbus_wire::api::ApiKey;
 
-/// The text of `docs/apis.md`. The repository's copy is checked by a test; `UPDATE_GOLDEN=1` rewrites it.
+/// Renders `docs/apis.md`. A test checks the committed copy, and `UPDATE_GOLDEN=1` regenerates it.
 pub fn apis_markdown() -> String {
     let mut out = String::from(
         "# APIs\n\n\
-         Written from `src/broker/api/table.rs`; do not edit. Versions are those of Apache Kafka 4.4.\n\n\
-         **Right** is what whoever asks must be allowed to do where `authorizer.class.name` is set; which of several counts depends on\n\
-         the request. **Quota** is what a request counts against where a [quota](broker.md#quotas) holds its client. *Controller*\n\
-         in the last column: whichever broker is asked, the active controller decides.\n\n\
-         | API | Key | Versions | Listener | Right | Quota | Decided by |\n|---|---|---|---|---|---|---|\n",
+         Generated from `src/broker/api/table.rs`; do not edit. The versions are those of Apache Kafka 4.4.\n\n\
+         - **ACLs**: the operations that the client must be authorized for if `authorizer.class.name` is set. Where \
+         several are listed,\n  the request determines which apply.\n\
+         - **Quota**: the [quotas](broker.md#quotas) that the request counts against.\n\
+         - **Handled by**: the node that receives the request, or the active controller, to which brokers forward \
+         it.\n\n\
+         | API | Key | Versions | Listener | ACLs | Quota | Handled by |\n\
+         |---|---|---|---|---|---|---|\n",
     );
     for api in TABLE {
         row(&mut out, api);
@@ -24,7 +27,7 @@ pub fn apis_markdown() -> String {
         .filter(|key| key.is_for_clients() && TABLE.iter().all(|api| api.key != **key))
         .map(|key| key.name())
         .collect();
-    let _ = write!(out, "\nNot served yet, and not advertised: {}.\n", missing.join(", "));
+    let _ = write!(out, "\nNot supported yet, and not advertised: {}.\n", missing.join(", "));
     out
 }
 
@@ -38,12 +41,12 @@ fn row(out: &mut String, api: &Api) {
     let rights: Vec<String> = api.rights.iter().map(|(right, on)| format!("{} {}", right.word(), on.word())).collect();
     let quota = match api.quota {
         Quota::Exempt => "-",
-        Quota::Time => "time",
-        Quota::Produced => "bytes in, time",
-        Quota::Fetched => "bytes out, time",
-        Quota::Mutations => "changes, time",
+        Quota::Time => "request time",
+        Quota::Produced => "produce bytes, request time",
+        Quota::Fetched => "fetch bytes, request time",
+        Quota::Mutations => "controller mutations, request time",
     };
-    let decided = if api.decide.is_some() { "controller" } else { "whoever is asked" };
+    let decided = if api.decide.is_some() { "controller" } else { "receiving node" };
     let _ = writeln!(
         out,
         "| {} | {} | {}-{} | {listener} | {} | {quota} | {decided} |",
@@ -60,13 +63,13 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_committed_page_is_fresh() {
+    fn committed_apis_page_is_up_to_date() {
         let path = concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/apis.md");
         let fresh = apis_markdown();
         if std::env::var_os("UPDATE_GOLDEN").is_some() {
             std::fs::write(path, &fresh).unwrap();
         }
         let committed = std::fs::read_to_string(path).unwrap_or_default();
-        assert!(committed == fresh, "docs/apis.md is stale: run UPDATE_GOLDEN=1 cargo test apis");
+        assert!(committed == fresh, "docs/apis.md is out of date: run UPDATE_GOLDEN=1 cargo test apis");
     }
 }

@@ -1,4 +1,4 @@
-//! ElectLeaders (43): to the controller.
+//! ElectLeaders (43), which is forwarded to the controller.
 
 use std::sync::Arc;
 
@@ -7,7 +7,7 @@ use super::refusals::Refusable as _;
 use crate::runtime::broker::Broker;
 use logbus_wire::messages::elect_leaders::{ElectLeadersRequest, ElectLeadersResponse};
 
-/// Serves ElectLeaders.
+/// Handles ElectLeaders.
 pub async fn elect(broker: Arc<Broker>, call: Call, request: ElectLeadersRequest) -> ElectLeadersResponse {
     let done = broker.controller.forward(&call.origin, request.clone()).await;
     done.map_or_else(|refusal| request.refused(&refusal), |done| done.answer)

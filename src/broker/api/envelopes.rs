@@ -1,6 +1,6 @@
-//! Envelope (58): what clients asked of other brokers, to be decided by this node's controller.
+//! Envelope (58): client requests that brokers forward to this node's controller.
 //!
-//! It and `table` name each other: an envelope has a row there, and so has the request inside it.
+//! This module and `table` depend on each other, because both Envelope and the request inside it are looked up there.
 
 use std::future::Future;
 use std::net::SocketAddr;
@@ -26,10 +26,10 @@ use logbus_wire::schema::Request;
 
 type Deciding = Pin<Box<dyn Future<Output = EnvelopeResponse> + Send>>;
 
-/// Has a controller decide a request for somebody, and puts the answer into an envelope again.
+/// Runs a forwarded request on the controller and wraps the response in an envelope.
 pub type Decide = fn(Controller, Enveloped, Asker) -> Deciding;
 
-/// Who asked another broker, as this node's controller judges him.
+/// The permissions of the original client, as evaluated by this controller.
 pub struct Asker {
     rights: Rights,
     image: Arc<MetadataImage>,
@@ -39,8 +39,10 @@ fn refused(code: ErrorCode) -> EnvelopeResponse {
     EnvelopeResponse { response_data: None, error_code: code.code() }
 }
 
-/// Serves Envelope. That this node's controller is not the active one is said of the envelope, so that the broker which
-/// sent it looks for another. `forwarded` knows what may be in one.
+/// Handles Envelope. `forwarded` looks up the APIs that may be forwarded.
+///
+/// If this controller is not active, the error is set on the envelope itself, so that the forwarding broker retries
+/// elsewhere.
 pub async fn serve(
     broker: Arc<Broker>,
     call: Call,
@@ -51,12 +53,12 @@ pub async fn serve(
     let enveloped = match Enveloped::open(&request) {
         Ok(enveloped) => enveloped,
         Err(e) => {
-            limited!(warn, "an envelope was refused: {e}");
+            limited!(warn, "rejected an invalid Envelope request: {e}");
             return refused(ErrorCode::InvalidRequest);
         }
     };
     let Some((api, decide)) = forwarded(enveloped.key).and_then(|api| Some((api, api.decide?))) else {
-        limited!(warn, key = %enveloped.key, "an envelope holds a request that is not forwarded");
+        limited!(warn, key = %enveloped.key, "rejected an Envelope request for an API that cannot be forwarded");
         return refused(ErrorCode::InvalidRequest);
     };
     let image = broker.metadata.image();
@@ -76,13 +78,13 @@ pub async fn serve(
     decide(controller, enveloped, Asker { rights, image }).await
 }
 
-/// Refuses a request, in words that its client gets as they are.
+/// Rejects the inner request with a response that is relayed unchanged to the client.
 fn refused_inside(enveloped: Enveloped, origin: Arc<Origin>, refuse: Refuse) -> EnvelopeResponse {
     let Enveloped { key, version, correlation_id, .. } = enveloped;
     let call = Call { key, version, correlation_id, origin };
     match refuse(&call, enveloped.body) {
         Dispatched::Now(Answer::Send(response)) => match response.chunks.first() {
-            // Behind the length.
+            // Skip the length prefix.
             Some(Chunk::Bytes(bytes)) => EnvelopeResponse { response_data: Some(bytes.slice(4..)), error_code: 0 },
             _ => refused(ErrorCode::ClusterAuthorizationFailed),
         },
@@ -90,7 +92,7 @@ fn refused_inside(enveloped: Enveloped, origin: Arc<Origin>, refuse: Refuse) -> 
     }
 }
 
-/// Decides a request that needs one operation on the cluster, which [`serve`] has authorized.
+/// Runs a request that requires a single cluster operation, which [`serve`] has already authorized.
 pub fn decide_whole<R: Forwarded<Response: Send> + Send>(
     controller: Controller,
     enveloped: Enveloped,
@@ -99,7 +101,7 @@ pub fn decide_whole<R: Forwarded<Response: Send> + Send>(
     decide::<R>(controller, enveloped, asker, |_, _, _, _| Screening::Allowed)
 }
 
-/// Decides the authorized entries of a request.
+/// Runs only the authorized entries of a request.
 pub fn decide_screened<R: Screened<Response: Send>>(
     controller: Controller,
     enveloped: Enveloped,
@@ -120,7 +122,7 @@ fn decide<R: Forwarded<Response: Send> + Send>(
         let mut request = match R::read(&mut enveloped.body, enveloped.version) {
             Ok(request) => request,
             Err(e) => {
-                limited!(warn, key = %enveloped.key, "an envelope holds a malformed request: {e}");
+                limited!(warn, key = %enveloped.key, "rejected an Envelope request with a malformed inner request: {e}");
                 return refused(ErrorCode::InvalidRequest);
             }
         };

@@ -1,4 +1,4 @@
-//! UpdateFeatures (57): to the controller.
+//! UpdateFeatures (57), which is forwarded to the controller.
 
 use std::sync::Arc;
 
@@ -7,7 +7,7 @@ use super::refusals::Refusable as _;
 use crate::runtime::broker::Broker;
 use logbus_wire::messages::update_features::{UpdateFeaturesRequest, UpdateFeaturesResponse};
 
-/// Serves UpdateFeatures.
+/// Handles UpdateFeatures.
 pub async fn update(broker: Arc<Broker>, call: Call, request: UpdateFeaturesRequest) -> UpdateFeaturesResponse {
     let done = broker.controller.forward(&call.origin, request.clone()).await;
     done.map_or_else(|refusal| request.refused(&refusal), |done| done.answer)

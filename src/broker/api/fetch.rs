@@ -1,4 +1,4 @@
-//! Fetch (API 1): sessions, long polling, and answers made of file ranges.
+//! Fetch (API 1): fetch sessions, long polling, and responses that reference file ranges.
 
 mod answer;
 mod changes;
@@ -27,30 +27,30 @@ use logbus_wire::messages::fetch::{
     AbortedTransaction, EpochEndOffset, FetchRequest, FetchResponse, LeaderIdAndEpoch, PartitionData,
 };
 
-/// The first version that names topics by id.
+/// The first version that identifies topics by id.
 const FETCH_BY_ID: i16 = 13;
 
-/// One partition of a fetch: what to read, and where it is.
+/// One partition to fetch.
 struct Target {
     key: FetchKey,
     want: FetchWant,
     slot: usize,
     partition: Result<Arc<Partition>, ErrorCode>,
-    /// The high watermark that a follower was told of.
+    /// The high watermark last sent to the follower.
     told: Offset,
-    /// The replica that a consumer should rather ask.
+    /// The preferred read replica for a consumer.
     preferred: Option<BrokerId>,
-    /// Whether a follower's fetch of it is bounded (KIP-73).
+    /// Whether the replication throttle applies (KIP-73).
     throttled: bool,
     /// Whether authorization failed. The response must then reveal nothing about the partition, not even its leader.
     denied: bool,
 }
 
-/// One partition of the answer.
+/// The result of reading one partition.
 struct Read {
     data: PartitionData,
     records: Option<FileSlice>,
-    /// Readable end that was seen; a wait begins from here.
+    /// The readable end offset at the time of the read. A wait resumes from here.
     seen: Offset,
 }
 
@@ -62,13 +62,14 @@ struct Fetch {
     isolation: Isolation,
     leader_only: bool,
     follower: Option<FollowerOf>,
-    /// What changes in a follower's session.
+    /// Change notifications for a follower's fetch session.
     session_changes: Option<Arc<SessionChanges>>,
     min_bytes: usize,
     max_bytes: usize,
 }
 
-/// Serves a fetch: at once when there is enough to send, else after new records or `max_wait_ms`.
+/// Handles Fetch. Responds immediately if there is enough data, and otherwise when enough arrives or `max_wait_ms`
+/// expires.
 pub fn serve(service: &mut Service, call: Call, input: Reader) -> Dispatched {
     decoded::<FetchRequest>(&call, input, |request| handle(&service.broker, &call, request))
 }
@@ -91,7 +92,7 @@ fn handle(broker: &Arc<Broker>, call: &Call, request: FetchRequest) -> Dispatche
         let topic: Arc<str> = Arc::from(t.topic.as_str());
         forgotten.extend(t.partitions.iter().map(|&partition| key(t.topic_id, &topic, partition)));
     }
-    // Only a request of epoch 0 may open a session: the others need no system call for an id.
+    // Only epoch 0 can open a session, so other requests skip the system call for a random id.
     let fresh_id = if request.session_epoch == 0 { fresh_session_id() } else { 0 };
     let planned = {
         let mut sessions = broker.fetch_sessions.lock();
@@ -176,7 +177,7 @@ fn wants(request: &FetchRequest) -> Vec<(FetchKey, FetchWant)> {
     wants
 }
 
-/// A random session id above zero; the session cache settles the rare clash.
+/// Returns a random positive session id. The session cache resolves the rare collision.
 fn fresh_session_id() -> i32 {
     ((Uuid::random().0 as u32) & 0x7fff_ffff).max(1) as i32
 }
@@ -186,7 +187,7 @@ impl Read {
         self.records.as_ref().map_or(0, |slice| slice.len)
     }
 
-    /// How the partition came out, for its place in the session's next fetch.
+    /// Classifies the read, which determines the partition's position in the session's next fetch.
     fn looked(&self, target: &Target) -> Looked {
         if self.records.is_some() || self.data.error_code != 0 || self.has_news() {
             Looked::Served
@@ -197,14 +198,15 @@ impl Read {
         }
     }
 
-    /// Whether there is something beside records that the client must learn at once.
+    /// Returns whether the read has a diverging epoch or a preferred replica, which the client must receive
+    /// immediately.
     fn has_news(&self) -> bool {
         self.data.diverging_epoch != EpochEndOffset::default() || self.data.preferred_read_replica >= 0
     }
 }
 
 impl Fetch {
-    /// Chooses replicas in the client's rack.
+    /// Selects a preferred read replica in the client's rack for each partition.
     fn choose_replicas(&mut self, rack: &str) {
         let image = self.broker.metadata.peek();
         for target in &mut self.targets {
@@ -214,7 +216,8 @@ impl Fetch {
         }
     }
 
-    /// Reads every partition once, within the answer's size. `noted` is the follower whose progress this shows.
+    /// Reads every partition once, within the response size limit. If `progress_of` is set, records that follower's
+    /// fetch offsets.
     fn read(&self, noted: Option<FollowerOf>) -> Vec<Read> {
         let (mut left, mut is_first) = (self.max_bytes, true);
         let mut bound = self.throttle().map_or(i64::MAX, |mut throttle| throttle.left(TimestampMs::steady()));
@@ -226,7 +229,7 @@ impl Fetch {
             is_first &= read.records.is_none();
             left = left.saturating_sub(bytes);
             if target.throttled {
-                // So that an answer overdraws the bound by one partition's piece, not by all of them.
+                // This way a response exceeds the throttle by at most one partition's data.
                 bound = bound.saturating_sub(i64::try_from(bytes).unwrap_or(i64::MAX));
             }
             reads.push(read);
@@ -243,7 +246,7 @@ impl Fetch {
         noted: Option<FollowerOf>,
     ) -> Read {
         let want = &target.want;
-        // Who is sent elsewhere, or is bounded, gets only what it must know.
+        // A redirected or throttled partition gets offsets but no records.
         let (max_bytes, at_least_one) = match target.preferred.is_some() || held_back {
             false => (left.min(usize::try_from(want.max_bytes).unwrap_or(0)), is_first),
             true => (0, false),
@@ -266,7 +269,7 @@ impl Fetch {
         }
     }
 
-    /// The bound on what followers get, if it holds for one of the partitions.
+    /// Locks the leader replication throttle, if it applies to any of the partitions.
     fn throttle(&self) -> Option<MutexGuard<'_, Throttle>> {
         let is_bounded = self.targets.iter().any(|target| target.throttled);
         is_bounded.then(|| self.broker.replication.throttles().leader.lock())
@@ -304,7 +307,7 @@ impl Fetch {
         let (key, index) = (&target.key, target.key.partition);
         let code = match code {
             ErrorCode::CorruptMessage if target.partition.as_ref().is_ok_and(|p| self.broker.damaged(p)) => {
-                // Another replica will lead, and has what is damaged here.
+                // Another replica, which has an intact copy, will become the leader.
                 ErrorCode::NotLeaderOrFollower
             }
             ErrorCode::UnknownTopicOrPartition | ErrorCode::UnknownTopicId if !target.denied => {
@@ -332,11 +335,11 @@ impl Fetch {
         Read { data, records: None, seen: Offset::NONE }
     }
 
-    /// Whether the answer should leave now: enough bytes, or something that the client must learn at once.
+    /// Returns whether to respond now: there are enough bytes, or something that the client must receive immediately.
     fn is_enough(&self, reads: &[Read]) -> bool {
         let bytes: usize = reads.iter().map(Read::bytes).sum();
         let urgent = |r: &Read| r.data.error_code != 0 || r.has_news();
-        // A session has partitions that did not change.
+        // A follower's session may have unchanged partitions that are not among the targets.
         let is_empty = self.targets.is_empty() && self.session_changes.is_none();
         is_empty || bytes >= self.min_bytes.max(1) || self.min_bytes == 0 || reads.iter().any(urgent)
     }
@@ -359,7 +362,7 @@ impl Fetch {
                     partition.wait_for_bytes(&waiter, &wait);
                 }
             }
-            // What a bound holds back may leave as soon as the bound allows.
+            // Wake up as soon as the throttle allows more data.
             let until = match u64::try_from(held_back) {
                 Ok(ms @ 1..) => deadline.min(Instant::now() + Duration::from_millis(ms)),
                 _ => deadline,

@@ -1,6 +1,7 @@
-//! Writing an answer to Fetch around its record bytes: these stay in the page cache, so the message cannot be one struct
-//! that is encoded in one go. The order of fields is that of the schema in `wire::messages::fetch`; the tests hold
-//! every version against it.
+//! Encodes a Fetch response around its records.
+//!
+//! The records stay in the page cache, so the response cannot be encoded from one struct. Fields are written in the
+//! order of the schema in `wire::messages::fetch`, and the tests compare every version with it.
 
 use super::response::{Chunk, Response};
 use logbus_log::FileSlice;
@@ -12,20 +13,20 @@ use logbus_wire::messages::fetch::{
 };
 use logbus_wire::schema::Message as _;
 
-/// An answer that is being written.
+/// A Fetch response under construction.
 pub struct FetchEncoder {
     version: i16,
     flexible: bool,
-    /// What was written since the last range of a file.
+    /// The bytes written since the last file range.
     out: Writer,
-    /// What stands before the first range of a file, with the length prefix.
+    /// The bytes before the first file range, including the length prefix.
     head: Option<Writer>,
     chunks: Vec<Chunk>,
     record_bytes: u64,
 }
 
 impl FetchEncoder {
-    /// Begins an answer with the fields before its topics.
+    /// Starts a response and writes the fields that precede the topics.
     pub fn new(version: i16, correlation_id: i32, session_id: i32) -> FetchEncoder {
         let mut out = Response::begin(ApiKey::Fetch, version, correlation_id);
         out.put(&0i32.to_be_bytes());
@@ -37,12 +38,12 @@ impl FetchEncoder {
         FetchEncoder { version, flexible, out, head: None, chunks: Vec::new(), record_bytes: 0 }
     }
 
-    /// How many topics follow.
+    /// Writes the number of topics.
     pub fn topic_count(&mut self, count: usize) {
         self.out.put_array_len(Some(count), self.flexible);
     }
 
-    /// Begins a topic of so many partitions.
+    /// Starts a topic with the given number of partitions.
     pub fn begin_topic(&mut self, name: &str, id: Uuid, partitions: usize) {
         if self.version >= 13 {
             self.out.put(&id.0.to_be_bytes());
@@ -59,7 +60,7 @@ impl FetchEncoder {
         }
     }
 
-    /// A partition of the topic that was begun; `data.records` is not looked at.
+    /// Writes a partition of the current topic. `data.records` is ignored.
     pub fn partition(&mut self, data: &PartitionData, records: Option<&FileSlice>) {
         let out = &mut self.out;
         out.put(&data.partition_index.to_be_bytes());
@@ -92,7 +93,7 @@ impl FetchEncoder {
         }
     }
 
-    /// The tagged fields of a partition: rare, so the schema writes them.
+    /// Writes a partition's tagged fields. They are rare, so the schema's encoder is used.
     fn tags(&mut self, data: &PartitionData) {
         let plain = data.diverging_epoch == EpochEndOffset::default()
             && data.current_leader == LeaderIdAndEpoch::default()
@@ -111,21 +112,21 @@ impl FetchEncoder {
         self.out.put(&tail);
     }
 
-    /// The tag section of `value`, which without its tagged fields is `bare`.
+    /// Returns the encoded tagged fields of `value`. `bare` is the same value without them.
     fn tail<T: logbus_wire::schema::Wire>(&self, value: &T, bare: &T) -> Writer {
         let (mut with, mut without) = (Writer::new(), Writer::new());
         value.encode(&mut with, FetchResponse::ctx(self.version));
         bare.encode(&mut without, FetchResponse::ctx(self.version));
-        // The last byte of the bare one is its empty tag section.
+        // The last byte of `bare` is its empty tagged field section.
         with.split_off(without.len() - 1)
     }
 
-    /// Record bytes in the answer so far.
+    /// Returns the number of record bytes written so far.
     pub const fn record_bytes(&self) -> u64 {
         self.record_bytes
     }
 
-    /// Moves what is written so far behind the chunks before it.
+    /// Moves the pending bytes into the list of chunks.
     fn flush(&mut self) {
         let written = std::mem::take(&mut self.out);
         if self.head.is_none() {
@@ -135,7 +136,7 @@ impl FetchEncoder {
         }
     }
 
-    /// Ends the answer; `nodes` are the leaders that its partitions name.
+    /// Finishes the response. `nodes` are the endpoints of the leaders that its partitions refer to.
     pub fn finish(mut self, nodes: Vec<NodeEndpoint>) -> Response {
         if self.flexible {
             if nodes.is_empty() {
@@ -161,7 +162,7 @@ mod tests {
     use logbus_model::Offset;
     use logbus_wire::messages::fetch::{AbortedTransaction, FetchableTopicResponse};
 
-    /// The bytes of a response, its file ranges read in.
+    /// Returns the bytes of a response, including the contents of its file ranges.
     fn flat(response: &Response) -> Vec<u8> {
         let mut out = Vec::new();
         for chunk in &response.chunks {
@@ -178,7 +179,7 @@ mod tests {
     }
 
     #[test]
-    fn every_version_is_what_the_schema_writes() {
+    fn matches_the_schema_encoding_in_every_version() {
         let file = tempfile::NamedTempFile::new().unwrap();
         std::fs::write(file.path(), b"0123456789abcdef").unwrap();
         let file = Arc::new(std::fs::File::open(file.path()).unwrap());

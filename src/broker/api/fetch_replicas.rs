@@ -1,5 +1,4 @@
-//! Fetches that have to do with other replicas: those of followers, and consumers that are sent to a replica near them
-//! (KIP-392).
+//! Follower fetches, and redirecting consumers to the closest replica (KIP-392).
 
 use std::time::Duration;
 
@@ -13,14 +12,14 @@ use logbus_state::metadata::MetadataImage;
 use logbus_state::partition::ReplicaEligibility;
 use logbus_wire::messages::fetch::FetchRequest;
 
-/// How long news of a high watermark wait for records to go with: a busy partition tells it with the next records, and
-/// followers of an idle one hear it soon.
+/// How long a new high watermark waits for records to be sent with. A busy partition sends it with the next records,
+/// and followers of an idle partition still get it promptly.
 pub(super) const NEWS_DELAY: Duration = Duration::from_millis(5);
 
-/// The first version in which a consumer knows that it may be sent to another replica.
+/// The first version in which consumers support fetching from followers.
 const KNOWS_REPLICAS: i16 = 11;
 
-/// The follower that a fetch is of.
+/// The follower that sent a fetch.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct FollowerOf {
     id: BrokerId,
@@ -30,7 +29,7 @@ pub(super) struct FollowerOf {
 }
 
 impl FollowerOf {
-    /// Who sent a request, if that is a broker.
+    /// Returns the follower that sent a request, or `None` for a consumer.
     pub(super) fn request(broker: &Broker, version: i16, request: &FetchRequest) -> Option<FollowerOf> {
         let (id, broker_epoch) = match version {
             15.. => (request.replica_state.replica_id, request.replica_state.replica_epoch),
@@ -45,12 +44,12 @@ impl FollowerOf {
         })
     }
 
-    /// Which broker.
+    /// Returns the follower's broker id.
     pub(super) const fn id(&self) -> BrokerId {
         self.id
     }
 
-    /// Its fetch of one partition.
+    /// Describes the follower's fetch of one partition.
     pub(super) const fn read(&self, log_start: i64) -> FollowerRead {
         FollowerRead {
             id: self.id,
@@ -62,12 +61,12 @@ impl FollowerOf {
     }
 }
 
-/// Whether only the leader may answer.
+/// Returns whether only the leader may serve the fetch.
 pub(super) const fn leader_only(version: i16, is_follower: bool) -> bool {
     is_follower || version < KNOWS_REPLICAS
 }
 
-/// Waits for records or for a high watermark. `true` when the answer must leave whatever there is to say.
+/// Waits for records or a new high watermark. Returns `true` if the response must be sent even without enough data.
 pub(super) async fn wait_as_follower(waiter: &FetchWaiter, deadline: Instant) -> bool {
     tokio::select! {
         biased;
@@ -78,8 +77,8 @@ pub(super) async fn wait_as_follower(waiter: &FetchWaiter, deadline: Instant) ->
     timeout_at(deadline.min(Instant::now() + NEWS_DELAY), waiter.wait()).await.is_err()
 }
 
-/// The replica in the client's rack that has what it wants and is the furthest; `None` if it is best served here
-/// (`RackAwareReplicaSelector`).
+/// Returns the most caught-up replica in the client's rack that has the offset, or `None` if this broker should serve
+/// the fetch (`RackAwareReplicaSelector`).
 pub(super) fn preferred_replica(
     image: &MetadataImage,
     partition: &Partition,

@@ -1,5 +1,5 @@
-//! The gate: every request of every connection passes here. It becomes known (who asks, through what), is looked up in the
-//! table, and is served.
+//! The request pipeline. Every request on every connection is authenticated, looked up in the API table, authorized and
+//! dispatched here.
 
 mod throttling;
 
@@ -26,17 +26,17 @@ use logbus_wire::api::ApiKey;
 use logbus_wire::codec::Reader;
 use logbus_wire::header::HeaderView;
 
-/// A connection's side of the protocol.
+/// The protocol state of one connection.
 #[derive(Debug)]
 pub struct Session {
     origin: Arc<Origin>,
     service: Service,
-    /// What the listener wants to know of whoever connects; nothing where it takes everybody.
+    /// The SASL state, or `None` if the listener does not use SASL.
     login: Option<Box<Login>>,
 }
 
 impl Session {
-    /// A new connection's. `principal` is who TLS says that the client is.
+    /// Creates the session of a new connection. `principal` is the identity established by TLS.
     pub fn new(broker: Arc<Broker>, listener: Arc<str>, peer: SocketAddr, principal: Principal) -> Session {
         let is_own = false;
         Session::of(
@@ -45,7 +45,7 @@ impl Session {
         )
     }
 
-    /// That of this process, which needs no login.
+    /// Creates an in-process session, which skips authentication.
     pub fn own(broker: Arc<Broker>, listener: Arc<str>) -> Session {
         let (principal, peer) = (Principal::anonymous(), SocketAddr::from((Ipv4Addr::LOCALHOST, 0)));
         Session::of(
@@ -54,7 +54,7 @@ impl Session {
         )
     }
 
-    /// That of somebody who has logged in elsewhere: at the admin daemon of this node or of another one.
+    /// Creates a session for a principal that has already authenticated with the admin daemon of this or another node.
     pub fn known(broker: Arc<Broker>, listener: Arc<str>, peer: SocketAddr, principal: Principal) -> Session {
         Session { login: None, ..Session::new(broker, listener, peer, principal) }
     }
@@ -67,7 +67,7 @@ impl Session {
         Session { login, origin: Arc::new(origin), service: Service { broker, lifeline: None } }
     }
 
-    /// Has the time for a login begin when the connection did, before it got its keys.
+    /// Starts the authentication timeout at accept time, so that it includes the TLS handshake.
     #[must_use]
     pub fn since(mut self, came: Instant) -> Session {
         if let Some(login) = &mut self.login {
@@ -76,12 +76,12 @@ impl Session {
         self
     }
 
-    /// When the connection must end if nobody has logged in by then.
+    /// Returns the time at which the connection is closed if it has not authenticated.
     pub fn login_deadline(&self) -> Option<Instant> {
         self.login.as_ref()?.deadline()
     }
 
-    /// The largest frame that may come before somebody has logged in.
+    /// Returns the maximum frame size while the connection is unauthenticated.
     pub fn most_bytes(&self) -> Option<usize> {
         self.login.as_ref()?.most_bytes()
     }
@@ -91,7 +91,7 @@ impl Session {
         self.origin.client_id.as_deref()
     }
 
-    /// Takes one frame.
+    /// Dispatches one request frame.
     pub fn dispatch(&mut self, frame: Bytes) -> Dispatched {
         if let Some(login) = &mut self.login
             && let Some(dispatched) = login.take(&self.service, &mut self.origin, &frame)
@@ -101,11 +101,11 @@ impl Session {
         let mut input = Reader::new(frame);
         let header = match HeaderView::read(&mut input) {
             Ok(header) => header,
-            Err(e) => return close(format!("request header: {e}")),
+            Err(e) => return close(format!("invalid request header: {e}")),
         };
         if self.origin.client_id.as_deref().map(str::as_bytes) != header.client_id.as_deref() {
             let Ok(client_id) = header.client_id.as_deref().map(std::str::from_utf8).transpose() else {
-                return close("request header: the client id is not UTF-8".to_owned());
+                return close("invalid request header: the client id is not UTF-8".to_owned());
             };
             self.origin = Arc::new(Origin { client_id: client_id.map(str::to_owned), ..(*self.origin).clone() });
         }
@@ -114,15 +114,15 @@ impl Session {
             let broker = &self.service.broker;
             if !broker.allows(&self.origin, Operation::ClusterAction, ResourceType::Cluster, CLUSTER) {
                 return close(format!(
-                    "{} may not take part in the metadata quorum; if it is a controller, add it to super.users on every \
-                     controller, because ACLs can only be created once there is a quorum",
+                    "{} is not authorized to take part in the metadata quorum; if it is a controller, add it to \
+                     super.users on every controller, because ACLs can only be created once there is a quorum",
                     self.origin.principal
                 ));
             }
             return peers::answer(broker, header.correlation_id, input.rest());
         }
         let Some(api) = table::find(face, header.api_key) else {
-            return close(format!("API key {} is not served", header.api_key));
+            return close(format!("API key {} is not supported", header.api_key));
         };
         self.service.broker.metrics.request(api.key);
         if self.service.broker.access.is_on() {
@@ -146,7 +146,7 @@ impl Session {
         (api.serve)(&mut self.service, call, input)
     }
 
-    /// Returns the function that refuses the request if the client may not use the API at all.
+    /// Returns the function that rejects the request if the client is not authorized to use the API at all.
     fn denial(&self, api: &Api) -> Option<Refuse> {
         let broker = &self.service.broker;
         match api.authorization {

@@ -1,4 +1,4 @@
-//! What the group handlers know of a request beside its body, and of the cluster beside its groups.
+//! The request context and the cluster lookups that the group handlers need.
 
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -6,21 +6,21 @@ use std::sync::Arc;
 use crate::runtime::access::Rights;
 use logbus_model::{PartitionId, Uuid};
 
-/// Where a request comes from.
+/// The client and version of a request.
 #[derive(Clone, Debug)]
 pub struct RequestContext {
-    /// The request's version.
+    /// The API version.
     pub api_version: i16,
-    /// `client.id`; empty if the client has none.
+    /// The `client.id`, or empty if the client sent none.
     pub client_id: String,
     /// The client's address as Java prints it, `/127.0.0.1`.
     pub client_host: String,
-    /// What whoever asks may do.
+    /// The client's permissions.
     pub rights: Rights,
 }
 
 impl RequestContext {
-    /// The context of a request over a connection from `peer`, of somebody who may do everything.
+    /// Creates the context of a request from `peer`, with all permissions.
     pub fn new(api_version: i16, client_id: Option<&str>, peer: IpAddr) -> RequestContext {
         RequestContext {
             api_version,
@@ -31,20 +31,20 @@ impl RequestContext {
     }
 }
 
-/// The topics of the cluster, as far as offsets need them.
+/// Topic lookups for offset requests.
 pub trait TopicLookup: Send + Sync {
-    /// The topic's id; none if there is no such topic.
+    /// Returns the id of a topic, if it exists.
     fn topic_id(&self, name: &str) -> Option<Uuid>;
-    /// The topic's name; none if there is no such id.
+    /// Returns the name of the topic with this id, if it exists.
     fn topic_name(&self, id: Uuid) -> Option<Arc<str>>;
-    /// Whether the topic has this partition.
+    /// Returns whether the partition exists.
     fn has_partition(&self, name: &str, partition: PartitionId) -> bool;
 }
 
-/// A broker as clients of one listener reach it.
+/// A broker's advertised address on one listener.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Endpoint {
-    /// `node.id`.
+    /// The broker's `node.id`.
     pub node_id: i32,
     /// The host.
     pub host: String,
@@ -52,19 +52,19 @@ pub struct Endpoint {
     pub port: i32,
 }
 
-/// The internal topics whose partitions' leaders are coordinators.
+/// The internal topics whose partition leaders act as coordinators.
 pub trait InternalTopics: Send + Sync {
-    /// How many partitions the topic has; none while it does not exist.
+    /// Returns the topic's partition count, or `None` if it does not exist yet.
     fn partitions(&self, topic: &str) -> Option<i32>;
-    /// The leader of one of its partitions, by the listener that the request came through; none without a leader.
+    /// Returns the endpoint of a partition's leader on the request's listener, or `None` if there is no leader.
     fn leader(&self, topic: &str, partition: PartitionId) -> Option<Endpoint>;
-    /// Asks for the topic to be created. Returns at once, and may be asked again and again.
+    /// Requests creation of the topic. Returns immediately, and is safe to call repeatedly.
     fn request_creation(&self, topic: &str);
 }
 
 #[cfg(test)]
 pub(super) mod testing {
-    //! A coordinator over memory and a cluster of one topic `t`, for the handlers' tests.
+    //! An in-memory coordinator and a cluster with one topic `t`, for handler tests.
 
     use super::*;
     use crate::runtime::coordinator::MemoryLog;
@@ -74,7 +74,7 @@ pub(super) mod testing {
 
     pub(in crate::api) const TOPIC_ID: Uuid = Uuid(7);
 
-    /// A cluster with topic `t` of two partitions.
+    /// A cluster with one topic `t`, which has two partitions.
     pub(in crate::api) struct OneTopic;
 
     impl TopicLookup for OneTopic {

@@ -21,10 +21,10 @@ use logbus_wire::messages::leave_group::{LeaveGroupRequest, LeaveGroupResponse, 
 use logbus_wire::messages::list_groups::{ListGroupsRequest, ListGroupsResponse, ListedGroup};
 use logbus_wire::messages::sync_group::{SyncGroupRequest, SyncGroupResponse};
 
-/// The type of every group that this coordinator keeps.
+/// The only group type that this coordinator supports.
 const CLASSIC: &str = "classic";
 
-/// Whether whoever asks may take part in a group.
+/// Checks that the client is authorized to be a member of a group.
 fn may_join(cx: &RequestContext, group: &str) -> Result<(), ErrorCode> {
     cx.rights.check(Operation::Read, ResourceType::Group, group)
 }
@@ -33,7 +33,7 @@ fn text(text: Arc<str>) -> String {
     text.as_ref().to_owned()
 }
 
-/// Handles JoinGroup. Resolves when the join phase ends, where the member must wait for it.
+/// Handles JoinGroup. If the member must wait for a rebalance, resolves when the join phase ends.
 pub async fn join_group(
     coordinator: &GroupCoordinator,
     cx: &RequestContext,
@@ -58,7 +58,7 @@ pub async fn join_group(
                 client_id: cx.client_id.clone(),
                 client_host: cx.client_host.clone(),
                 session_timeout_ms: request.session_timeout_ms,
-                // Version 0 has one timeout for both.
+                // Version 0 uses the session timeout as the rebalance timeout.
                 rebalance_timeout_ms: if version == 0 {
                     request.session_timeout_ms
                 } else {
@@ -97,7 +97,7 @@ fn join_response(version: i16, answer: JoinAnswer) -> JoinGroupResponse {
     }
 }
 
-/// Bytes that a group keeps for as long as a member stays: as a part of the frame they would keep its buffer.
+/// Copies bytes that the group retains for a member's lifetime. A slice of the frame would keep its whole buffer alive.
 fn own(part: &Bytes) -> Bytes {
     Bytes::copy_from_slice(part)
 }
@@ -108,7 +108,7 @@ pub async fn sync_group(
     cx: &RequestContext,
     request: SyncGroupRequest,
 ) -> SyncGroupResponse {
-    // From version 5 on a member must say which protocol it means (KIP-559).
+    // Since version 5 a member must name its protocol (KIP-559).
     if cx.api_version >= 5 && (request.protocol_type.is_none() || request.protocol_name.is_none()) {
         let error_code = ErrorCode::InconsistentGroupProtocol as i16;
         return SyncGroupResponse { error_code, ..SyncGroupResponse::default() };
@@ -156,7 +156,7 @@ pub async fn heartbeat(
     HeartbeatResponse { throttle_time_ms: 0, error_code: code as i16 }
 }
 
-/// Handles LeaveGroup. Before version 3 one member leaves, and its error is the request's.
+/// Handles LeaveGroup. Before version 3 a request has one member, whose error becomes the top-level error.
 pub async fn leave_group(
     coordinator: &GroupCoordinator,
     cx: &RequestContext,
@@ -201,7 +201,7 @@ pub fn describe_groups(
 ) -> DescribeGroupsResponse {
     let may_describe = |group: &String| cx.rights.grant(Operation::Describe, ResourceType::Group, group);
     let (allowed, refused): (Vec<String>, Vec<String>) = request.groups.into_iter().partition(may_describe);
-    // Who may not see them is told so first.
+    // Unauthorized groups come first in the response.
     let refused = refused.into_iter().map(|group_id| DescribedGroup {
         error_code: ErrorCode::GroupAuthorizationFailed.code(),
         group_id,
@@ -237,7 +237,7 @@ fn describe_group(coordinator: &GroupCoordinator, version: i16, group_id: String
                 ..DescribedGroup::default()
             }
         }
-        // A group nobody knows was dead without error until KIP-1043.
+        // Before KIP-1043 an unknown group was reported as dead, without an error.
         Ok(None) => {
             let (error_code, error_message) = if version >= 6 {
                 (ErrorCode::GroupIdNotFound as i16, Some(format!("Group {group_id} not found.")))
@@ -251,8 +251,8 @@ fn describe_group(coordinator: &GroupCoordinator, version: i16, group_id: String
     }
 }
 
-/// Handles ListGroups: the groups of this broker, by state and type where the client asks (KIP-518, KIP-848). Whoever may not
-/// describe the cluster sees those that he may describe.
+/// Handles ListGroups, with optional state and type filters (KIP-518, KIP-848). A client without Describe on the
+/// cluster sees only the groups that it is authorized to describe.
 pub fn list_groups(
     coordinator: &GroupCoordinator,
     cx: &RequestContext,
@@ -283,7 +283,7 @@ pub fn list_groups(
     response
 }
 
-/// Handles DeleteGroups. Groups are deleted side by side: they may share a write.
+/// Handles DeleteGroups. Groups are deleted concurrently, so that they can share a write.
 pub async fn delete_groups(
     coordinator: &GroupCoordinator,
     cx: &RequestContext,
@@ -333,7 +333,7 @@ mod tests {
         }
     }
 
-    /// A member in a stable group.
+    /// Joins and syncs a member, leaving the group stable, and returns its id.
     async fn member(coordinator: &GroupCoordinator) -> String {
         let first = join_group(coordinator, &context(9), join_request("")).await;
         assert_eq!(first.error_code, ErrorCode::MemberIdRequired as i16);
@@ -359,7 +359,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn before_version_7_a_refused_join_has_an_empty_protocol_name_instead_of_none() {
+    async fn failed_join_has_an_empty_protocol_name_before_version_7() {
         let coordinator = coordinator().await;
         let old = join_group(&coordinator, &context(6), join_request("ghost")).await;
         assert_eq!((old.error_code, old.protocol_name.as_deref()), (25, Some("")));
@@ -368,14 +368,14 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn from_version_5_on_a_sync_must_name_its_protocol() {
+    async fn sync_must_name_its_protocol_since_version_5() {
         let coordinator = coordinator().await;
         let response = sync_group(&coordinator, &context(5), SyncGroupRequest::default()).await;
         assert_eq!(response.error_code, ErrorCode::InconsistentGroupProtocol as i16);
     }
 
     #[tokio::test]
-    async fn a_group_is_listed_and_described_and_leaves_and_is_deleted() {
+    async fn lists_describes_leaves_and_deletes_a_group() {
         let coordinator = coordinator().await;
         let member = member(&coordinator).await;
         let beat = HeartbeatRequest {
@@ -417,7 +417,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn from_version_3_on_every_leaving_member_has_its_own_error() {
+    async fn each_leaving_member_has_its_own_error_since_version_3() {
         let coordinator = coordinator().await;
         let member = member(&coordinator).await;
         let leaving = |id: &str| MemberIdentity { member_id: id.into(), ..MemberIdentity::default() };

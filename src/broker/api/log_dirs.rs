@@ -1,5 +1,5 @@
-//! DescribeLogDirs (35): what lies in which directory, and how full the disks are. AlterReplicaLogDirs (34): moves of
-//! replicas between the directories of this broker (KIP-113).
+//! DescribeLogDirs (35), which reports replicas and disk usage per log directory, and AlterReplicaLogDirs (34), which
+//! moves replicas between this broker's log directories (KIP-113).
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -19,7 +19,7 @@ use logbus_wire::messages::describe_log_dirs::{
     DescribeLogDirsTopic,
 };
 
-/// Serves DescribeLogDirs; no topics in the request means all.
+/// Handles DescribeLogDirs. A null topic list means all topics.
 pub async fn describe(broker: Arc<Broker>, _: Call, request: DescribeLogDirsRequest) -> DescribeLogDirsResponse {
     let wanted: Option<BTreeMap<String, Vec<i32>>> =
         request.topics.map(|topics| topics.into_iter().map(|t| (t.topic, t.partitions)).collect());
@@ -66,7 +66,7 @@ fn describe_dir(broker: &Broker, dir: &LogDir, wanted: Option<&BTreeMap<String, 
     }
     for future in broker.replicas.futures().all().iter().filter(|f| f.log_dir() == dir.path()) {
         let partition = future.partition();
-        // It may just have taken the replica's place.
+        // The future replica may have just replaced the current one.
         if asked(partition.name()) && *partition.log_dir() != *dir.path() {
             let lag = partition.lock().log.end_offset() - future.end();
             let name = partition.name();
@@ -89,9 +89,9 @@ fn describe_dir(broker: &Broker, dir: &LogDir, wanted: Option<&BTreeMap<String, 
     }
 }
 
-/// Serves AlterReplicaLogDirs: every partition has its own answer. The copying goes on afterwards.
+/// Handles AlterReplicaLogDirs, with a result for each partition. The copy continues in the background.
 pub async fn alter(broker: Arc<Broker>, _: Call, request: AlterReplicaLogDirsRequest) -> AlterReplicaLogDirsResponse {
-    // A move that is given up waits for the one who works on it, and that one for a disk.
+    // Cancelling a move blocks until its worker stops, and the worker may be waiting for the disk.
     let answers = tokio::task::spawn_blocking(move || alter_each(&broker, request)).await;
     let results = answers.unwrap_or_default().into_iter().map(|(topic_name, partitions)| {
         let partitions = partitions.into_iter().map(|(partition_index, code)| AlterReplicaLogDirPartitionResult {
@@ -121,20 +121,20 @@ fn alter_each(broker: &Broker, request: AlterReplicaLogDirsRequest) -> BTreeMap<
     answers
 }
 
-/// The directory that a request names, by the path that DescribeLogDirs shows or the whole one.
+/// Finds the requested log directory, by the path that DescribeLogDirs reports or by its absolute path.
 fn destination(broker: &Broker, path: &Path) -> Destination {
     let same = |dir: &Path| dir == path || std::path::absolute(dir).is_ok_and(|dir| dir == path);
     match broker.replicas.dirs().iter().find(|dir| same(dir.path())) {
         Some(dir) if dir.is_offline() => Destination::Offline,
         Some(dir) if dir.is_cordoned() => Destination::Cordoned(dir.id()),
         Some(dir) => Destination::Online(dir.id()),
-        // One that could not be opened at the start.
+        // A configured directory that could not be opened at startup.
         None if broker.config.log_dirs().iter().any(|dir| same(dir)) => Destination::Offline,
         None => Destination::NotFound,
     }
 }
 
-/// Bytes of the file system and those left to unprivileged users.
+/// Returns the total size of a file system and the space available to unprivileged users, in bytes.
 pub fn disk_space(path: &std::path::Path) -> Option<(i64, i64)> {
     let stat = rustix::fs::statvfs(path).ok()?;
     let bytes = |blocks: u64| i64::try_from(blocks.saturating_mul(stat.f_frsize)).unwrap_or(i64::MAX);

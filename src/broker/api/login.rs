@@ -1,16 +1,21 @@
-//! SaslHandshake (17) and SaslAuthenticate (36): who is at the other end of a connection (`SaslServerAuthenticator`).
+//! SaslHandshake (17) and SaslAuthenticate (36): SASL authentication of a connection (`SaslServerAuthenticator`).
 //!
-//! A listener that asks for a login has a [`Login`] for each connection, which takes every frame before the table does. Before
-//! somebody is in, ApiVersions is all that it leaves to the table. `exchange` has the messages of the mechanisms.
+//! Each connection to a SASL listener has an [`Authenticator`], which sees every frame before the API table does. Until
+//! the client has authenticated, it lets only ApiVersions through. `exchange` implements the mechanisms.
 //!
-//! The whole way: `net/listener` has a connection shake hands in its own task (`net/tls`, over the stores that
-//! `credentials/store` read); `net/connection` then works on a `net/transport`, plain or TLS. At a listener that wants
-//! a login, `api/login` takes every frame until it knows who is there, by `runtime/logins`. Who that is stands in the
-//! request's `Origin`; `runtime/access` makes its `Rights` of the image's entries by `state/access`, once a request.
-//! The gate asks for what a row of the table wants of the cluster, handlers for topics and groups, `api/screening` for
-//! what the controller is to decide. `admin/door` finds out who asks over HTTP, by the same rules. What he asks for
-//! then passes the gate in his name: here through `net/in_process`, at other brokers in an Envelope that
-//! `api/on_behalf` opens.
+//! # Security overview
+//!
+//! 1. `net/listener` runs the TLS handshake in the connection's own task (`net/tls`, with the keystores that
+//!    `credentials/store` reads). `net/connection` then uses a `net/transport`, which is plaintext or TLS.
+//! 2. On a SASL listener, this module consumes frames until it has verified the credentials against `runtime/logins`,
+//!    and stores the principal in the request's `Origin`.
+//! 3. `runtime/access` derives the principal's `Rights` from the ACLs in the metadata image (`state/access`), once per
+//!    request.
+//! 4. The pipeline authorizes the cluster operation listed in the API table. Handlers authorize topics and groups, and
+//!    `api/screening` authorizes requests for the controller.
+//! 5. `admin/auth` authenticates HTTP clients by the same rules. Their requests then pass through the pipeline under
+//!    their principal: locally through `net/in_process`, and on other brokers in an Envelope that `api/on_behalf`
+//!    unwraps.
 
 mod bearer_message;
 mod exchange;
@@ -39,39 +44,39 @@ use logbus_wire::messages::sasl_authenticate::{SaslAuthenticateRequest, SaslAuth
 use logbus_wire::messages::sasl_handshake::{SaslHandshakeRequest, SaslHandshakeResponse};
 use logbus_wire::schema::Message;
 
-/// The time that a login may take, from the connection on.
+/// Time allowed for authentication, measured from when the connection was accepted.
 const LONGEST_LOGIN: Duration = Duration::from_secs(10);
-/// The least time between two logins on a connection (`KafkaChannel.MIN_REAUTH_INTERVAL_ONE_SECOND_NANOS`).
+/// Minimum time between re-authentications on a connection (`KafkaChannel.MIN_REAUTH_INTERVAL_ONE_SECOND_NANOS`).
 const BETWEEN_LOGINS: Duration = Duration::from_secs(1);
 
-/// The login of a connection to a listener that asks for one.
+/// The SASL state of one connection.
 pub struct Login {
     rules: Arc<Rules>,
     stage: Stage,
-    /// Whether the mechanism's messages come in SaslAuthenticate, or as they are: so they do after a handshake of version 0.
+    /// Whether SASL messages are wrapped in SaslAuthenticate requests. After a version 0 handshake they are sent raw.
     is_wrapped: bool,
-    /// When the connection began, or the login that renews another.
+    /// Start time of the connection, or of the current re-authentication.
     pub(super) began: Instant,
     session: Option<Session>,
 }
 
-/// What is expected next.
+/// The message that is expected next.
 enum Stage {
-    /// ApiVersions, or the handshake.
+    /// ApiVersions or SaslHandshake.
     Greeting,
-    /// The handshake.
+    /// SaslHandshake.
     Handshake,
-    /// Messages of a mechanism.
+    /// The messages of the chosen mechanism.
     Exchange(&'static str, Exchange),
-    /// Nothing good: somebody who is in began to log in by another mechanism.
+    /// The client started to re-authenticate with a different mechanism, so its next message fails.
     OtherMechanism(&'static str),
-    /// Requests.
+    /// Any request: the client is authenticated.
     In,
-    /// Nothing.
+    /// Nothing: the connection is closing.
     Over,
 }
 
-/// Who is in, and for how long.
+/// An authenticated session.
 struct Session {
     principal: Principal,
     mechanism: &'static str,
@@ -86,14 +91,14 @@ impl std::fmt::Debug for Login {
     }
 }
 
-/// What a new connection has to go through; nothing where the listener takes everybody.
+/// Creates the authenticator for a new connection, or returns `None` if the listener does not use SASL.
 pub fn begin(broker: &Broker, origin: &Origin) -> Option<Box<Login>> {
     let rules = broker.logins.of(&broker.in_force.load_full(), &origin.listener)?;
     let (stage, began) = (Stage::Greeting, Instant::now());
     Some(Box::new(Login { rules, stage, is_wrapped: false, began, session: None }))
 }
 
-/// Tells the audit trail of who came, or did not get in, by a certificate.
+/// Writes a successful or failed certificate authentication to the audit log.
 pub fn by_certificate(broker: &Broker, listener: &Arc<str>, peer: SocketAddr, outcome: Result<&Principal, &str>) {
     if !broker.audit.wants(audit::Kind::Logins) {
         return;
@@ -105,18 +110,18 @@ pub fn by_certificate(broker: &Broker, listener: &Arc<str>, peer: SocketAddr, ou
     broker.audit.login(&Arc::new(origin), audit::Login { mechanism: "SSL", refusal, user: None });
 }
 
-/// The last answer of a connection, if there is one. What comes after it is not answered.
+/// Sends a final response, if any, and closes the connection. Later requests get no response.
 const fn last(answer: Option<Response>) -> Answer {
     Answer::Last(answer)
 }
 
 impl Login {
-    /// When the connection must end if nobody is in by then.
+    /// Returns the time at which the connection is closed if it has not authenticated.
     pub fn deadline(&self) -> Option<Instant> {
         (!matches!(self.stage, Stage::In)).then(|| self.began + LONGEST_LOGIN)
     }
 
-    /// The largest frame that may come now (`sasl.server.max.receive.size`); none where only the listener bounds it.
+    /// Returns the maximum frame size during authentication (`sasl.server.max.receive.size`), or `None` afterwards.
     pub fn most_bytes(&self) -> Option<usize> {
         (!matches!(self.stage, Stage::In)).then_some(self.rules.most_bytes)
     }
@@ -126,7 +131,7 @@ impl Login {
         self.session.as_ref().is_some_and(|session| session.is_token)
     }
 
-    /// Takes a frame that belongs to the login; `None` leaves it to the table.
+    /// Handles a frame that is part of authentication. Returns `None` for a frame that should be dispatched normally.
     pub fn take(&mut self, service: &Service, origin: &mut Arc<Origin>, frame: &Bytes) -> Option<Dispatched> {
         if matches!(self.stage, Stage::In) {
             return self.pass(service, origin, frame);
@@ -135,15 +140,15 @@ impl Login {
             return Some(Dispatched::Now(last(None)));
         }
         if self.deadline().is_some_and(|deadline| Instant::now() > deadline) {
-            return Some(self.refuse(service, origin, &Refusal::new("it took too long"), None));
+            return Some(self.refuse(service, origin, &Refusal::new("authentication timed out"), None));
         }
         if self.most_bytes().is_some_and(|most| frame.len() > most) {
-            let why = Refusal::new("a message is larger than sasl.server.max.receive.size");
+            let why = Refusal::new("the message is larger than sasl.server.max.receive.size");
             return Some(self.refuse(service, origin, &why, None));
         }
         if let Stage::OtherMechanism(other) = self.stage {
             let own = self.session.as_ref().map_or("", |session| session.mechanism);
-            let why = format!("it wanted to log in again by {other}, and not by {own} as before");
+            let why = format!("the client tried to re-authenticate with {other}, but originally used {own}");
             return Some(self.refuse(service, origin, &Refusal::new(why), None));
         }
         if matches!(self.stage, Stage::Exchange(..)) && !self.is_wrapped {
@@ -155,7 +160,7 @@ impl Login {
         self.request(service, origin, frame)
     }
 
-    /// A frame of somebody who is in.
+    /// Checks a frame from an authenticated client for re-authentication and session expiry.
     fn pass(&mut self, service: &Service, origin: &mut Arc<Origin>, frame: &Bytes) -> Option<Dispatched> {
         let session = self.session.as_mut()?;
         let key = frame.first_chunk().map(|key| i16::from_be_bytes(*key));
@@ -179,21 +184,21 @@ impl Login {
         None
     }
 
-    /// A request before somebody is in.
+    /// Handles a request from a client that is not yet authenticated.
     fn request(&mut self, service: &Service, origin: &mut Arc<Origin>, frame: &Bytes) -> Option<Dispatched> {
         let mut input = Reader::new(frame.clone());
         let header = match HeaderView::read(&mut input) {
             Ok(header) => header,
-            Err(e) => return Some(close(format!("request header: {e}"))),
+            Err(e) => return Some(close(format!("invalid request header: {e}"))),
         };
-        // The log line of the closed connection names the client.
+        // Record the client id, so that the log line for the closed connection includes it.
         let mut reject = |closed: Dispatched| {
             let client_id = header.client_id.as_deref().map(|id| String::from_utf8_lossy(id).into_owned());
             Arc::make_mut(origin).client_id = client_id;
             Some(closed)
         };
         let Some(key) = ApiKey::from_code(header.api_key) else {
-            return reject(close(format!("API key {} before a login", header.api_key)));
+            return reject(close(format!("unexpected API key {} before SASL authentication", header.api_key)));
         };
         let version = header.api_version;
         let is_known = key.versions().contains(&version);
@@ -206,7 +211,7 @@ impl Login {
             }
             (ApiKey::SaslHandshake, Stage::Greeting | Stage::Handshake) => {}
             (ApiKey::SaslAuthenticate | ApiKey::SaslHandshake | ApiKey::ApiVersions, Stage::Exchange(..)) => {}
-            _ => return reject(close(format!("{key} before a login"))),
+            _ => return reject(close(format!("unexpected {key} request before SASL authentication"))),
         }
         if !is_known {
             return reject(unsupported_version(key, version));
@@ -230,7 +235,7 @@ impl Login {
                 } else {
                     encode(&call, &ApiVersionsResponse { error_code, ..Default::default() })
                 };
-                let why = Refusal::new(format!("{key} came in the middle of it"));
+                let why = Refusal::new(format!("unexpected {key} request during the SASL exchange"));
                 self.refuse(service, origin, &why, Some(answer))
             }
         })
@@ -248,7 +253,7 @@ impl Login {
             let error_code = ErrorCode::UnsupportedSaslMechanism.code();
             let answer = encode(call, &SaslHandshakeResponse { error_code, mechanisms });
             let asked: String = request.mechanism.chars().take(32).collect();
-            let why = Refusal::new(format!("the mechanism {asked:?} is not in sasl.enabled.mechanisms"));
+            let why = Refusal::new(format!("mechanism {asked:?} is not in sasl.enabled.mechanisms"));
             return self.refuse(service, origin, &why, Some(answer));
         };
         self.is_wrapped = call.version >= 1;
@@ -287,7 +292,7 @@ impl Login {
         }
     }
 
-    /// The mechanism of the exchange that is under way.
+    /// Returns the mechanism of the current exchange.
     fn mechanism(&self) -> &'static str {
         match self.stage {
             Stage::Exchange(name, _) | Stage::OtherMechanism(name) => name,
@@ -295,11 +300,13 @@ impl Login {
         }
     }
 
-    /// Takes a message of the mechanism; gives the answer to it, and how long the session lasts that it began.
+    /// Processes one SASL message. Returns the server's message and, on success, the session lifetime in milliseconds.
     fn step(&mut self, service: &Service, origin: &mut Arc<Origin>, message: &[u8]) -> Result<(Vec<u8>, i64), Refusal> {
-        let Stage::Exchange(name, exchange) = &mut self.stage else { return Err(Refusal::new("nothing was begun")) };
+        let Stage::Exchange(name, exchange) = &mut self.stage else {
+            return Err(Refusal::new("no SASL exchange is in progress"));
+        };
         let name = *name;
-        let mechanism = self.rules.mechanism(name).ok_or_else(|| Refusal::new("the mechanism is off"))?;
+        let mechanism = self.rules.mechanism(name).ok_or_else(|| Refusal::new("the mechanism is not enabled"))?;
         let (proof, message) = match exchange.step(mechanism, &service.broker, message)? {
             Step::Ask(message) => return Ok((message, 0)),
             Step::Proved(proof, message) => (proof, message),
@@ -313,7 +320,7 @@ impl Login {
                 "Cannot change principals during re-authentication from {}.{}: {}.{}",
                 before.kind, before.name, principal.kind, principal.name
             );
-            return Err(Refusal { told: Some(told), ..Refusal::new("it is somebody else than before") });
+            return Err(Refusal { told: Some(told), ..Refusal::new("the principal changed during re-authentication") });
         }
         let left = ends.map(|ends| (ends - TimestampMs::now()).max(0));
         let lifetime = [left, mechanism.longest_session_ms].into_iter().flatten().min();
@@ -331,7 +338,7 @@ impl Login {
         Ok((message, lifetime.unwrap_or(0)))
     }
 
-    /// Ends the login, and with it the connection, after the pause that makes guessing slow.
+    /// Fails authentication and closes the connection, after a delay that slows down password guessing.
     fn refuse(
         &mut self,
         service: &Service,
@@ -364,19 +371,19 @@ fn encode<M: Message>(call: &Call, message: &M) -> Response {
     Response::encode(message, call.key, call.version, call.correlation_id)
 }
 
-/// A mechanism's message as it is, with its length before it.
+/// Frames a raw SASL message with a length prefix.
 fn bare(message: Vec<u8>) -> Response {
-    // Messages are shorter than the frames that they answer.
+    // The cast is safe: a server message is shorter than the frame that it responds to.
     let len = (message.len() as u32).to_be_bytes();
     Response { chunks: smallvec![Chunk::Bytes([&len[..], &message].concat().into())], errors: None }
 }
 
-/// Serves SaslHandshake where nobody logs in, or nobody has to again.
+/// Handles SaslHandshake on a connection that does not use SASL or is not due to re-authenticate.
 pub async fn no_handshake(_: Arc<Broker>, _: Call, _: SaslHandshakeRequest) -> SaslHandshakeResponse {
     SaslHandshakeResponse { error_code: ErrorCode::IllegalSaslState.code(), mechanisms: Vec::new() }
 }
 
-/// Serves SaslAuthenticate where nobody logs in, or somebody is in.
+/// Handles SaslAuthenticate on a connection that does not use SASL or is already authenticated.
 pub async fn no_authentication(_: Arc<Broker>, _: Call, _: SaslAuthenticateRequest) -> SaslAuthenticateResponse {
     SaslAuthenticateResponse {
         error_code: ErrorCode::IllegalSaslState.code(),

@@ -1,4 +1,4 @@
-//! What clients ask about brokers, topics and partitions: Metadata (3) and DescribeTopicPartitions (75).
+//! Metadata (3) and DescribeTopicPartitions (75).
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -26,15 +26,16 @@ use logbus_wire::messages::metadata::{
 };
 use logbus_wire::schema::Message as _;
 
-/// "Not asked for".
+/// The value of an authorized operations field that was not requested.
 pub(super) const NO_OPERATIONS: i32 = i32::MIN;
 
-/// What somebody may do to the cluster, a bit for each operation. Who may not describe it is told of none.
+/// Returns the client's authorized operations on the cluster as a bit field. It is 0 without Describe on the cluster.
 pub(super) fn cluster_operations(rights: &Rights) -> i32 {
     if rights.allow_cluster(Operation::Describe) { rights.operations(ResourceType::Cluster, CLUSTER) } else { 0 }
 }
 
-/// The broker to send controller requests to: the active controller where it is a broker, else any live one.
+/// Returns the broker to report as the controller: the active controller if it is also a broker, otherwise any live
+/// broker.
 pub(super) fn controller_of(broker: &Broker, image: &MetadataImage, listener: &str) -> i32 {
     let leader = broker.controller.quorum().leadership().borrow().leader;
     reachable_controller(image, leader, listener)
@@ -54,7 +55,7 @@ fn raw(ids: impl IntoIterator<Item = BrokerId>) -> Vec<i32> {
     ids.into_iter().map(BrokerId::get).collect()
 }
 
-/// Replicas that no client can reach now: their broker is away, or their directory is offline.
+/// Returns the replicas whose broker is unavailable or whose log directory is offline.
 fn offline(image: &MetadataImage, partition: &PartitionImage, listener: &str) -> Vec<i32> {
     let gone = |id: &BrokerId| {
         let dir = partition.directory_of(*id);
@@ -66,7 +67,7 @@ fn offline(image: &MetadataImage, partition: &PartitionImage, listener: &str) ->
     raw(partition.replicas.iter().copied().filter(gone))
 }
 
-/// Why a partition's leader cannot be used; nothing when it can.
+/// Returns the error for a partition's leader, or `ErrorCode::None` if clients can reach it.
 fn leader_error(image: &MetadataImage, leader: BrokerId, listener: &str, knows_listeners: bool) -> ErrorCode {
     match image.broker(leader) {
         Some(broker) if !broker.fenced && broker.endpoint(listener).is_some() => ErrorCode::None,
@@ -75,8 +76,9 @@ fn leader_error(image: &MetadataImage, leader: BrokerId, listener: &str, knows_l
     }
 }
 
-/// The brokers that a client is told of. While none is in service (the last one stops, the first one starts) it is all
-/// that are registered: librdkafka forgets whoever is not named, and would have nobody left to ask, for good.
+/// Returns the brokers to list in a response: the unfenced ones, or all registered brokers if none is live, as when the
+/// last one stops or the first one starts. librdkafka forgets brokers that are not listed, and would never recover from
+/// an empty list.
 fn named_brokers(image: &MetadataImage, listener: &str) -> Vec<MetadataResponseBroker> {
     let is_any_in_service = image.brokers().any(|b| is_alive(image, b.id, listener));
     let named = image.brokers().filter(|b| !b.fenced || !is_any_in_service).filter_map(|b| {
@@ -119,10 +121,10 @@ fn topic_error(name: Option<String>, topic_id: Uuid, error: ErrorCode) -> Metada
     MetadataResponseTopic { error_code: error.code(), name, topic_id, is_internal, ..MetadataResponseTopic::default() }
 }
 
-/// Serves Metadata: from the kept answers where one was made from the same image, and keeps what it had to make.
+/// Handles Metadata. Responses are cached for as long as the metadata image is unchanged.
 pub fn serve(service: &mut Service, call: Call, mut input: Reader) -> Dispatched {
     let broker = Arc::clone(&service.broker);
-    // Looked up when the requests before it are answered, not now: one of them may create the topic.
+    // Defer the lookup until earlier requests on the connection complete, because one of them may create the topic.
     Dispatched::Later(Box::pin(async move {
         let (key, version, correlation_id) = (call.key, call.version, call.correlation_id);
         let question = question(&broker, &call, input.rest());
@@ -133,10 +135,10 @@ pub fn serve(service: &mut Service, call: Call, mut input: Reader) -> Dispatched
             Ok(request) => request,
             Err(e) => return Answer::Close(format!("{key} version {version}: {e}")),
         };
-        // In memory of its own, which the kept answers do without.
+        // Boxed, so that cache hits do not pay for the size of this future.
         let (response, stamp) = Box::pin(metadata(&broker, call, request)).await;
         let body = response.to_bytes(version);
-        // What is wrong with a topic now may be right without a step of the image: created on demand.
+        // Do not cache topic errors: auto-creation can change the result without a change to the image.
         if response.topics.iter().all(|topic| topic.error_code == ErrorCode::None.code()) {
             broker.response_cache.put(stamp, &question, body.clone());
         }
@@ -144,8 +146,8 @@ pub fn serve(service: &mut Service, call: Call, mut input: Reader) -> Dispatched
     }))
 }
 
-/// A request as far as its answer depends on it. With an authorizer that is also who asks: nobody is given what was made for
-/// another.
+/// Returns the response cache key. With an authorizer it includes the principal and host, so that clients never share
+/// responses.
 fn question(broker: &Broker, call: &Call, body: Bytes) -> Question {
     if !broker.access.is_on() {
         return call.question(body);
@@ -157,11 +159,11 @@ fn question(broker: &Broker, call: &Call, body: Bytes) -> Question {
     call.question(asked.into())
 }
 
-/// Makes the answer, and says from what.
+/// Builds the response, and returns the stamp of the image that it is based on.
 async fn metadata(broker: &Arc<Broker>, call: Call, request: MetadataRequest) -> (MetadataResponse, Stamp) {
     let wanted = match request.topics {
         None => None,
-        // Version 0 has no null: an empty list is "all".
+        // Version 0 has no null, so an empty list means all topics.
         Some(topics) if topics.is_empty() && call.version == 0 => None,
         Some(topics) => Some(topics),
     };
@@ -196,12 +198,12 @@ async fn metadata(broker: &Arc<Broker>, call: Call, request: MetadataRequest) ->
     (response, stamp)
 }
 
-/// What topics look like to whoever asks.
+/// The topics as one client is authorized to see them.
 struct Look<'a> {
     image: &'a MetadataImage,
     call: &'a Call,
     rights: &'a Rights,
-    /// Whether he wants to know what he may do to them.
+    /// Whether the client requested its authorized operations.
     tells_rights: bool,
 }
 
@@ -210,7 +212,7 @@ impl Look<'_> {
         self.rights.allow(Operation::Describe, ResourceType::Topic, topic)
     }
 
-    /// The same of one that is asked for by its name or id.
+    /// Like `may_describe`, for a topic that the client explicitly requested by name or id.
     fn shows(&self, topic: &str) -> bool {
         self.rights.grant(Operation::Describe, ResourceType::Topic, topic)
     }
@@ -223,12 +225,12 @@ impl Look<'_> {
         topic_answer(self.image, topic, self.call, self.operations(topic.name.as_str()))
     }
 
-    /// One that is asked for. Of those that may not be described it stays unsaid whether they exist, and of an id which name it
-    /// has.
+    /// Describes a requested topic. For an unauthorized topic, the result reveals neither whether it exists nor the
+    /// name behind an id.
     fn wanted(&self, wanted: &MetadataRequestTopic, errors: &BTreeMap<String, ErrorCode>) -> MetadataResponseTopic {
         let (by_id, version) = (!wanted.topic_id.is_zero(), self.call.version);
         match &wanted.name {
-            // Ids came with version 10 and could be used from 12 on (KIP-516).
+            // Topic ids were added in version 10, but are only usable since version 12 (KIP-516).
             _ if by_id && version < 12 => topic_error(wanted.name.clone(), wanted.topic_id, ErrorCode::InvalidRequest),
             None if !by_id && version < 12 => topic_error(Some(String::new()), Uuid::ZERO, ErrorCode::InvalidRequest),
             _ if by_id => match self.image.topic_by_id(wanted.topic_id) {
@@ -293,7 +295,8 @@ async fn create_missing(
     errors
 }
 
-/// Serves DescribeTopicPartitions (KIP-966): topics by name, as many partitions as the limit allows, and where to go on.
+/// Handles DescribeTopicPartitions (KIP-966). Returns topics in name order up to the partition limit, with a cursor for
+/// the next page.
 pub async fn describe_topic_partitions(
     broker: Arc<Broker>,
     call: Call,
@@ -303,7 +306,7 @@ pub async fn describe_topic_partitions(
         && (cursor.partition_index < 0
             || !request.topics.is_empty() && request.topics.iter().all(|topic| topic.name != cursor.topic_name))
     {
-        // The answer has no place for an error of the whole.
+        // The response has no top-level error code.
         let refused = |topic: TopicRequest| DescribeTopicPartitionsResponseTopic {
             error_code: ErrorCode::InvalidRequest.code(),
             name: Some(topic.name),
@@ -420,7 +423,7 @@ mod tests {
     }
 
     #[test]
-    fn clients_are_told_of_brokers_in_service_and_of_all_while_there_is_none() {
+    fn lists_unfenced_brokers_or_all_if_none_is_live() {
         assert_eq!(named([false, true]), [1]);
         assert_eq!(named([true, true]), [1, 2]);
     }

@@ -1,4 +1,4 @@
-//! Fetch (1) and FetchSnapshot (59) of the metadata log, on the controllers' listener: how nodes without a vote follow
+//! Fetch (1) and FetchSnapshot (59) on the controller listener, which observers use to replicate the metadata log
 //! (KIP-595, KIP-630).
 
 use std::fs::File;
@@ -24,9 +24,9 @@ use logbus_wire::messages::fetch_snapshot::{
     FetchSnapshotResponsePartitionSnapshot, FetchSnapshotResponseSnapshotId, FetchSnapshotResponseTopicSnapshot,
 };
 
-/// The one topic that controllers serve.
+/// The only topic that controllers serve.
 const METADATA_TOPIC: &str = "__cluster_metadata";
-/// Bytes sent in one answer at most.
+/// Maximum number of bytes in one response.
 const MOST: usize = 8 << 20;
 
 fn host_and_port(address: &str) -> Option<(String, i32)> {
@@ -39,7 +39,7 @@ fn leader(broker: &Broker) -> LeaderIdAndEpoch {
     LeaderIdAndEpoch { leader_id: now.leader.unwrap_or(BrokerId::NONE).get(), leader_epoch: now.epoch.get() }
 }
 
-/// Serves Fetch. New records are waited for as long as the request says.
+/// Handles Fetch, waiting up to `max_wait_ms` for new records.
 pub async fn fetch(broker: Arc<Broker>, call: Call, request: FetchRequest) -> FetchResponse {
     let refuse = |code: ErrorCode| FetchResponse { error_code: code.code(), ..FetchResponse::default() };
     if request.cluster_id.as_deref().is_some_and(|id| id != broker.cluster_id) {
@@ -74,7 +74,7 @@ pub async fn fetch(broker: Arc<Broker>, call: Call, request: FetchRequest) -> Fe
     }
 }
 
-/// Whether the asker knows who leads: a newer epoch than ours is one that we have not heard of yet.
+/// Checks the request's leader epoch. A newer epoch is one that this node has not learned of yet.
 fn check_epoch(partition: &FetchPartition, leader: &LeaderIdAndEpoch) -> Result<(), ErrorCode> {
     let asked = partition.current_leader_epoch;
     if asked >= 0 && asked < leader.leader_epoch {
@@ -109,13 +109,13 @@ async fn read(broker: &Broker, request: &FetchRequest, partition: &FetchPartitio
         match stretch {
             Stretch::Batches { bytes, high_watermark, log_start } => {
                 if bytes.is_empty() && Instant::now() < deadline {
-                    // What is applied is published: the image's offset tells of the next records.
+                    // Applied records are published, so the image's offset signals that more are available.
                     let more = broker.metadata.wait_published(fetch.from.max(high_watermark));
                     let _ = tokio::select! {
                         waited = timeout_at(deadline, more) => waited,
                         _ = leadership.changed() => Ok(()),
                     };
-                    // An image is published a moment before the engine counts its records as applied.
+                    // An image is published slightly before the engine marks its records as applied.
                     tokio::time::sleep(Duration::from_millis(1)).await;
                     continue;
                 }
@@ -143,7 +143,7 @@ fn failed(data: &mut PartitionData, fault: &LogError) {
     data.error_code = ErrorCode::KafkaStorageError.code();
 }
 
-/// Serves FetchSnapshot: a piece of a checkpoint file.
+/// Handles FetchSnapshot, which returns a chunk of a snapshot file.
 pub async fn fetch_snapshot(broker: Arc<Broker>, _: Call, request: FetchSnapshotRequest) -> FetchSnapshotResponse {
     let refuse =
         |code: ErrorCode| FetchSnapshotResponse { error_code: code.code(), ..FetchSnapshotResponse::default() };
@@ -187,7 +187,7 @@ fn piece(
     let name =
         CheckpointName { end: Offset(asked.snapshot_id.end_offset), epoch: LeaderEpoch(asked.snapshot_id.epoch) };
     let path = broker.config.metadata_log_dir().join(METADATA_DIR).join(name.file_name());
-    // One that a newer snapshot replaced meanwhile: the asker begins anew with a Fetch.
+    // The snapshot may have been replaced by a newer one. The observer then starts over with a Fetch.
     let file = File::open(&path).map_err(|_| ErrorCode::SnapshotNotFound)?;
     let size = file.metadata().map_err(|_| ErrorCode::KafkaStorageError)?.len();
     let position = u64::try_from(asked.position).ok().filter(|at| *at < size).ok_or(ErrorCode::PositionOutOfRange)?;

@@ -19,14 +19,14 @@ use logbus_wire::messages::offset_fetch::{
     OffsetFetchResponseTopics,
 };
 
-/// First version of OffsetCommit and OffsetFetch that names topics by id.
+/// The first version of OffsetCommit and OffsetFetch that identifies topics by id.
 const BY_ID: i16 = 10;
-/// First version of OffsetFetch that asks for several groups.
+/// The first version of OffsetFetch that supports multiple groups.
 const BATCHED: i16 = 8;
-/// First version of OffsetFetch with an error of the whole.
+/// The first version of OffsetFetch with a top-level error code.
 const TOP_LEVEL_ERROR: i16 = 2;
 
-/// Handles OffsetCommit. Positions of topics or partitions that do not exist fail alone.
+/// Handles OffsetCommit. An unknown topic or partition fails without affecting the others.
 pub async fn offset_commit(
     coordinator: &GroupCoordinator,
     topics: &dyn TopicLookup,
@@ -37,7 +37,7 @@ pub async fn offset_commit(
     let barred = cx.rights.check(Operation::Read, ResourceType::Group, &request.group_id).err();
     let mut response = OffsetCommitResponse::default();
     let mut offsets = Vec::new();
-    // Which place in the response each position has.
+    // The (topic, partition) index in the response of each offset.
     let mut places = Vec::new();
     for topic in request.topics {
         let found = if by_id { named(topics, topic.topic_id) } else { identified(topics, &topic.name) };
@@ -94,18 +94,18 @@ pub async fn offset_commit(
     response
 }
 
-/// A topic by its id.
+/// Resolves a topic id to its name and id.
 fn named(topics: &dyn TopicLookup, topic_id: Uuid) -> Option<(Arc<str>, Uuid)> {
     topics.topic_name(topic_id).map(|name| (name, topic_id))
 }
 
-/// A topic by its name. What is committed is the position in the topic that has the name now, not in the next one that is
-/// made under it.
+/// Resolves a topic name to its name and id. The id ties the offset to the current topic, not to a later one with the
+/// same name.
 fn identified(topics: &dyn TopicLookup, name: &str) -> Option<(Arc<str>, Uuid)> {
     topics.topic_id(name).map(|topic_id| (name.into(), topic_id))
 }
 
-/// Handles OffsetFetch. Versions before 8 ask for one group, which is answered at the top.
+/// Handles OffsetFetch. Before version 8 a request has one group, whose result is at the top level.
 pub async fn offset_fetch(
     coordinator: &GroupCoordinator,
     topics: &dyn TopicLookup,
@@ -176,7 +176,7 @@ async fn fetch_group(
         return response;
     };
     let mut wanted: Vec<(Arc<str>, PartitionId)> = Vec::new();
-    // The topic of each position that is wanted: what was committed for an earlier one of that name is not there.
+    // The topic id of each requested partition. Offsets committed for an earlier topic with the same name are ignored.
     let mut ids: Vec<Uuid> = Vec::new();
     for topic in &asked {
         let name = if version >= BY_ID { topics.topic_name(topic.topic_id) } else { Some(topic.name.as_str().into()) };
@@ -220,8 +220,8 @@ async fn fetch_group(
     response
 }
 
-/// All offsets of a group, topic by topic. By id only topics that still exist can be named; of those that exist, nothing is
-/// told that was committed for an earlier one of the name.
+/// Groups all of a group's offsets by topic, omitting those committed for an earlier topic with the same name. Versions
+/// that use topic ids also omit deleted topics.
 fn everything(topics: &dyn TopicLookup, version: i16, offsets: Vec<FetchedOffset>) -> Vec<OffsetFetchResponseTopics> {
     let mut response: Vec<OffsetFetchResponseTopics> = Vec::new();
     for same_topic in offsets.chunk_by(|a, b| a.topic == b.topic) {
@@ -261,7 +261,7 @@ fn something(partition_index: PartitionId, committed: &CommittedOffset) -> Offse
     }
 }
 
-/// Handles OffsetDelete. An error of the whole leaves the topics out.
+/// Handles OffsetDelete. A response with a top-level error has no topics.
 pub async fn offset_delete(
     coordinator: &GroupCoordinator,
     topics: &dyn TopicLookup,
@@ -339,7 +339,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn positions_of_what_does_not_exist_fail_alone() {
+    async fn unknown_topics_and_partitions_fail_individually() {
         let coordinator = coordinator().await;
         let topics = vec![commit_topic("t", Uuid::ZERO, &[0, 9, 1]), commit_topic("u", Uuid::ZERO, &[0])];
         assert_eq!(commit(&coordinator, 9, topics).await, [vec![0, 3, 0], vec![3]]);
@@ -351,11 +351,11 @@ mod tests {
             [(0, 100), (1, 101)]
         );
         let ids: Vec<Uuid> = fetched.iter().map(|offset| offset.committed.topic_id).collect();
-        assert_eq!(ids, [TOPIC_ID; 2], "also of what was committed by name");
+        assert_eq!(ids, [TOPIC_ID; 2], "commits by name also store the topic id");
     }
 
     #[tokio::test]
-    async fn a_generation_of_an_unknown_group_is_named_by_version() {
+    async fn unknown_group_error_depends_on_the_version() {
         let coordinator = coordinator().await;
         for (version, code) in [(8, 22), (9, 69)] {
             let request = OffsetCommitRequest {
@@ -370,7 +370,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn one_group_is_fetched_the_old_way_and_several_the_new() {
+    async fn fetches_single_and_batched_groups() {
         let coordinator = coordinator().await;
         commit(&coordinator, 9, vec![commit_topic("t", Uuid::ZERO, &[0])]).await;
         let asked = vec![OffsetFetchRequestTopic { name: "t".into(), partition_indexes: vec![0, 1] }];
@@ -403,7 +403,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_topic_that_was_created_again_has_no_offsets_of_its_predecessor() {
+    async fn recreated_topic_has_no_offsets_of_its_predecessor() {
         let coordinator = coordinator().await;
         let offset = |partition, topic_id| PartitionCommit {
             topic: "t".into(),
@@ -433,13 +433,13 @@ mod tests {
                 let partitions = &fetched[group].topics[0].partitions;
                 partitions.iter().map(|p| (p.partition_index, p.committed_offset)).collect::<Vec<_>>()
             };
-            assert_eq!(told(0), [(0, -1), (1, 5)], "what older versions stored without an id is taken for its own");
+            assert_eq!(told(0), [(0, -1), (1, 5)], "an offset stored without a topic id matches any id");
             assert_eq!(told(1), [(1, 5)]);
         }
     }
 
     #[tokio::test]
-    async fn the_wrong_coordinator_says_so_where_the_version_has_a_place_for_it() {
+    async fn not_coordinator_error_placement_depends_on_the_version() {
         let nowhere = GroupCoordinator::new(Arc::new(MemoryLog::new()), CoordinatorSettings::default());
         let asked = vec![OffsetFetchRequestTopic { name: "t".into(), partition_indexes: vec![0] }];
         let request = OffsetFetchRequest { group_id: "g".into(), topics: Some(asked), ..OffsetFetchRequest::default() };

@@ -1,7 +1,7 @@
-//! Envelope (58) among brokers: requests of somebody who has logged in at another broker's admin daemon. They are served as if he
-//! had logged in here, by the same gate, so that every broker judges by the same rules.
+//! Envelope (58) between brokers, for requests from a client that authenticated with another broker's admin daemon.
 //!
-//! So it names `gate`, whose table names it: an envelope is a request that holds another.
+//! The inner request passes through the same pipeline as if the client had authenticated here, so every broker applies
+//! the same authorization. This module therefore depends on `pipeline`, whose API table refers back to it.
 
 use std::io;
 use std::net::SocketAddr;
@@ -23,19 +23,19 @@ use logbus_wire::api::ApiKey;
 use logbus_wire::codec::Reader;
 use logbus_wire::messages::envelope::{EnvelopeRequest, EnvelopeResponse};
 
-/// Serves other brokers. Everybody else hears what Kafka says to this key: nothing.
+/// Handles Envelope from other brokers. For any other client it closes the connection, as Kafka does for this API key.
 pub(super) fn serve(service: &mut Service, call: Call, input: Reader) -> Dispatched {
     let broker = &service.broker;
     let is_brokers_own = broker.config.inter_broker_listener_name() == *call.origin.listener;
     if !is_brokers_own || !broker.allows(&call.origin, Operation::ClusterAction, ResourceType::Cluster, CLUSTER) {
-        return close(format!("API key {} is not served", call.key.code()));
+        return close(format!("API key {} is not supported", call.key.code()));
     }
     later(service, call, input, answer)
 }
 
 async fn answer(broker: Arc<Broker>, call: Call, envelope: EnvelopeRequest) -> EnvelopeResponse {
     let refused = |why: &dyn std::fmt::Display| {
-        limited!(warn, "an envelope of another broker was refused: {why}");
+        limited!(warn, "rejected an Envelope request from another broker: {why}");
         EnvelopeResponse { response_data: None, error_code: ErrorCode::InvalidRequest.code() }
     };
     let (principal, client) = match sender(&envelope) {
@@ -43,31 +43,32 @@ async fn answer(broker: Arc<Broker>, call: Call, envelope: EnvelopeRequest) -> E
         Err(e) => return refused(&e),
     };
     if envelope.request_data.starts_with(&ApiKey::Envelope.code().to_be_bytes()) {
-        return refused(&"it holds another one");
+        return refused(&"envelopes cannot be nested");
     }
-    // Without an authorizer nothing tells a broker from a client, who shall not pass for somebody else.
+    // Without an authorizer brokers and clients are indistinguishable, so ignore the claimed principal to prevent
+    // impersonation.
     let principal = if broker.access.is_on() { principal } else { call.origin.principal.clone() };
     let (listener, peer) = (Arc::clone(&call.origin.listener), SocketAddr::new(client, 0));
     let mut session = Session::known(broker, listener, peer, principal);
     let (answer, pause) = served(&mut session, envelope.request_data).await;
-    // Nothing else holds him back: his next request may go to another broker.
+    // Apply the throttle time here, because the client's next request may go to another broker.
     tokio::time::sleep(pause).await;
     match answer {
         Answer::Send(response) | Answer::Exempt(response) | Answer::Held(Some(response), _) => {
             match whole(response).await {
-                // Behind the length.
+                // Skip the length prefix.
                 Ok(bytes) => EnvelopeResponse { response_data: Some(bytes.slice(4..)), error_code: 0 },
                 Err(e) => refused(&e),
             }
         }
         Answer::Nothing | Answer::Held(None, _) => EnvelopeResponse { response_data: None, error_code: 0 },
         Answer::Close(reason) => refused(&reason),
-        Answer::Last(_) => refused(&"nobody logged in"),
+        Answer::Last(_) => refused(&"the client is not authenticated"),
     }
 }
 
-/// Has a session serve a frame, for who sends the next one only after the answer. Gives the pause, too, that quotas ask for
-/// behind it.
+/// Dispatches one frame and waits for its reply, for callers that do not pipeline requests. Also returns the throttle
+/// time.
 pub async fn served(session: &mut Session, frame: Bytes) -> (Answer, Duration) {
     let word = |at: usize| frame.get(at..at + 2).map_or(0, |two| i16::from_be_bytes([two[0], two[1]]));
     let (key, version, began) = (word(0), word(2), Instant::now());
@@ -85,7 +86,7 @@ pub async fn served(session: &mut Session, frame: Bytes) -> (Answer, Duration) {
     (answer, Duration::from_millis(ms.into()))
 }
 
-/// The bytes of an answer in one piece, its length first.
+/// Returns a response as contiguous bytes, including its length prefix.
 async fn whole(response: Response) -> io::Result<Bytes> {
     let mut bytes = Vec::with_capacity(response.len());
     for chunk in response.chunks {
@@ -94,14 +95,14 @@ async fn whole(response: Response) -> io::Result<Bytes> {
     Ok(bytes.into())
 }
 
-/// The bytes of a piece of an answer.
+/// Returns the bytes of a response chunk.
 ///
 /// # Errors
-/// When a segment cannot be read.
+/// Returns an error if a log segment cannot be read.
 pub async fn bytes_of(chunk: Chunk) -> io::Result<Bytes> {
     match chunk {
         Chunk::Bytes(bytes) => Ok(bytes),
-        // It may not be in the page cache: not on a worker.
+        // The range may not be in the page cache, so keep the read off the async workers.
         Chunk::File(slice) => {
             let read = move || {
                 let mut bytes = vec![0; slice.len];

@@ -1,5 +1,4 @@
-//! Questions about single partitions: ListOffsets (2), DeleteRecords (21), OffsetForLeaderEpoch (23),
-//! DescribeProducers (61).
+//! Per-partition requests: ListOffsets (2), DeleteRecords (21), OffsetForLeaderEpoch (23) and DescribeProducers (61).
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -27,7 +26,7 @@ use logbus_wire::messages::offset_for_leader_epoch::{
     EpochEndOffset, OffsetForLeaderEpochRequest, OffsetForLeaderEpochResponse, OffsetForLeaderTopicResult,
 };
 
-/// Timestamps of ListOffsets that mean a position (`ListOffsetsRequest`).
+/// The special timestamps of ListOffsets (`ListOffsetsRequest`).
 mod special {
     pub(super) const LATEST: i64 = -1;
     pub(super) const EARLIEST: i64 = -2;
@@ -37,15 +36,15 @@ mod special {
     pub(super) const EARLIEST_PENDING_UPLOAD: i64 = -6;
 }
 
-/// How often a deletion looks whether followers have done it too.
+/// How often DeleteRecords checks whether the followers have advanced their log start offsets.
 const LOW_WATERMARK_LOOK: Duration = Duration::from_millis(20);
 
-/// `replica_id` of a consumer.
+/// The `replica_id` of a consumer.
 const CONSUMER: i32 = -1;
-/// `replica_id` of tools that ask a replica whether it leads or not.
+/// The `replica_id` of debugging tools, which may query followers too.
 const DEBUGGING_REPLICA: i32 = -2;
 
-/// Who asks for offsets.
+/// The options of a ListOffsets request.
 #[derive(Clone, Copy)]
 struct Asker {
     isolation: Isolation,
@@ -53,7 +52,7 @@ struct Asker {
     version: i16,
 }
 
-/// The first version that knows a special timestamp.
+/// Returns the first version that supports a special timestamp.
 const fn needs_version(timestamp: i64) -> i16 {
     match timestamp {
         special::MAX_TIMESTAMP => 7,
@@ -65,13 +64,13 @@ const fn needs_version(timestamp: i64) -> i16 {
 }
 
 impl Broker {
-    /// The partition with its log, or the code that says why not.
+    /// Returns a local partition that is online, or the error to report.
     fn partition(&self, topic: &str, partition: i32) -> Result<Arc<Partition>, ErrorCode> {
         let found = self.replicas.by_name(topic, partition);
         found.and_then(|found| found.check_online().map(|()| found)).map_err(|code| self.gone(topic, partition, code))
     }
 
-    /// What is said of a partition that is not here, or not any more: others may have it.
+    /// Refines the error for a partition that this broker does not host, because another broker may lead it.
     fn gone(&self, topic: &str, partition: i32, code: ErrorCode) -> ErrorCode {
         match code {
             ErrorCode::UnknownTopicOrPartition => self.leader_elsewhere(topic, Uuid::ZERO, partition).unwrap_or(code),
@@ -80,7 +79,7 @@ impl Broker {
     }
 }
 
-/// Serves ListOffsets. A consumer's question goes to the leader; the debugging replica id -2 may ask anyone.
+/// Handles ListOffsets. Only the leader serves it, except for the debugging replica id -2.
 pub async fn list_offsets(broker: Arc<Broker>, call: Call, request: ListOffsetsRequest) -> ListOffsetsResponse {
     let isolation = match (request.replica_id, request.isolation_level) {
         (CONSUMER, 1) => Isolation::ReadCommitted,
@@ -127,7 +126,7 @@ pub async fn list_offsets(broker: Arc<Broker>, call: Call, request: ListOffsetsR
     ListOffsetsResponse { topics, ..Default::default() }
 }
 
-/// What a partition said; a fault of the disk takes its whole directory out of service.
+/// Passes a partition's result through, and takes its whole log directory offline on a storage error.
 fn heard<T>(broker: &Broker, partition: &Partition, said: Result<T, ErrorCode>) -> Result<T, ErrorCode> {
     if matches!(said, Err(ErrorCode::KafkaStorageError)) {
         broker.replicas.partition_failed(partition);
@@ -137,7 +136,7 @@ fn heard<T>(broker: &Broker, partition: &Partition, said: Result<T, ErrorCode>) 
 
 type Listed = (Offset, TimestampMs, LeaderEpoch);
 
-/// "Nothing there": offset -1, timestamp -1, no error.
+/// The result when no offset matches: offset -1, timestamp -1 and no error.
 const NOTHING: Listed = (Offset::NONE, TimestampMs::NONE, LeaderEpoch::NONE);
 
 fn list_one(partition: &Partition, asked: &ListOffsetsPartition, asker: Asker) -> Result<Listed, ErrorCode> {
@@ -150,8 +149,7 @@ fn list_one(partition: &Partition, asked: &ListOffsetsPartition, asker: Asker) -
     if asked.timestamp < special::EARLIEST_PENDING_UPLOAD || asker.version < needs_version(asked.timestamp) {
         return Err(ErrorCode::UnsupportedVersion);
     }
-    // A new leader does not know yet how much of what it took over is committed (KIP-207): an offset from before would
-    // take a consumer back.
+    // A new leader does not know its high watermark yet (KIP-207), and a stale offset would move a consumer backwards.
     let known = match asker.isolation {
         Isolation::Replica => Ok(()),
         _ if inner.state.knows_high_watermark() => Ok(()),
@@ -166,12 +164,12 @@ fn list_one(partition: &Partition, asked: &ListOffsetsPartition, asker: Asker) -
             let start = inner.log.start_offset();
             return Ok((start, TimestampMs::NONE, epoch_at(start)));
         }
-        // Nothing is tiered: there is no remote offset, and nothing waits for an upload.
+        // There is no tiered storage, so there are no remote offsets and no pending uploads.
         special::LATEST_TIERED | special::EARLIEST_PENDING_UPLOAD => return Ok(NOTHING),
         special::MAX_TIMESTAMP => inner.log.offset_of_max_timestamp(),
         timestamp => inner.log.offset_for_timestamp(TimestampMs(timestamp)),
     };
-    // The fault takes the partition out of service, and for that its lock.
+    // Release the lock, which an error needs in order to take the partition offline.
     drop(inner);
     match found.map_err(|fault| partition.fault(&fault))? {
         Some(found) if found.offset < end => {
@@ -181,7 +179,7 @@ fn list_one(partition: &Partition, asked: &ListOffsetsPartition, asker: Asker) -
     }
 }
 
-/// Serves DeleteRecords. A partition is answered for once no replica that counts has the records any more.
+/// Handles DeleteRecords. A partition's result is ready once its low watermark has reached the requested offset.
 pub async fn delete_records(broker: Arc<Broker>, call: Call, request: DeleteRecordsRequest) -> DeleteRecordsResponse {
     let rights = broker.rights(&call.origin);
     let deadline = Instant::now() + Duration::from_millis(u64::try_from(request.timeout_ms).unwrap_or(0));
@@ -191,7 +189,7 @@ pub async fn delete_records(broker: Arc<Broker>, call: Call, request: DeleteReco
         for asked in &topic.partitions {
             let found = if let Some(code) = barred {
                 Err(code)
-            // Their records are what the cluster knows of groups and transactions.
+            // Internal topics hold the state of groups and transactions.
             } else if TopicName::new(&topic.name).is_ok_and(|name| name.is_internal()) {
                 let is_known = broker.leader_of(&topic.name, Uuid::ZERO, asked.partition_index).is_some();
                 Err(if is_known { ErrorCode::InvalidTopicException } else { ErrorCode::UnknownTopicOrPartition })
@@ -224,7 +222,7 @@ pub async fn delete_records(broker: Arc<Broker>, call: Call, request: DeleteReco
     DeleteRecordsResponse { topics, ..Default::default() }
 }
 
-/// Waits until every replica that counts begins at `start` or later. Followers hear of it by their next fetch.
+/// Waits until the low watermark reaches `start`. Followers learn the new log start offset from their next fetch.
 async fn everywhere(partition: &Partition, start: Offset, deadline: Instant) -> Result<Offset, ErrorCode> {
     loop {
         partition.check_online()?;
@@ -239,7 +237,7 @@ async fn everywhere(partition: &Partition, start: Offset, deadline: Instant) -> 
     }
 }
 
-/// Serves OffsetForLeaderEpoch (KIP-101, KIP-320).
+/// Handles OffsetForLeaderEpoch (KIP-101, KIP-320).
 pub async fn offset_for_leader_epoch(
     broker: Arc<Broker>,
     call: Call,
@@ -256,7 +254,7 @@ pub async fn offset_for_leader_epoch(
                 let inner = partition.lock();
                 inner.state.check_leader(LeaderEpoch(asked.current_leader_epoch))?;
                 let current = inner.state.assignment().leader_epoch;
-                // The current term may not have a record yet; it ends where the log does all the same.
+                // The current epoch ends at the log end offset, even if it has no records yet.
                 if LeaderEpoch(asked.leader_epoch) == current {
                     return Ok((current, inner.log.end_offset()));
                 }
@@ -275,7 +273,7 @@ pub async fn offset_for_leader_epoch(
     OffsetForLeaderEpochResponse { topics: topics.collect(), ..Default::default() }
 }
 
-/// Serves DescribeProducers (KIP-664) from this replica, whether it leads or follows.
+/// Handles DescribeProducers (KIP-664) on both leaders and followers.
 pub async fn describe_producers(
     broker: Arc<Broker>,
     call: Call,

@@ -1,4 +1,4 @@
-//! What voters of the metadata quorum say to each other, on the controllers' listener.
+//! Messages between the voters of the metadata quorum, on the controller listener.
 
 use std::sync::Arc;
 
@@ -9,12 +9,12 @@ use super::call::{Answer, Dispatched};
 use super::response::{Chunk, Response};
 use crate::runtime::broker::Broker;
 
-/// Answers a message of another voter. Its answers have a correlation id for a header, and no more.
+/// Handles a message from another voter. The response header is only a correlation id.
 pub fn answer(broker: &Arc<Broker>, correlation_id: i32, body: Bytes) -> Dispatched {
     let broker = Arc::clone(broker);
     Dispatched::Later(Box::pin(async move {
         let answer = broker.controller.quorum().answer_peer(body).await;
-        // Answers of voters are a few bytes.
+        // The cast is safe: voter responses are only a few bytes long.
         let len = (answer.len() + 4) as u32;
         let head = [len.to_be_bytes(), correlation_id.to_be_bytes()].concat();
         let chunks = smallvec![Chunk::Bytes(head.into()), Chunk::Bytes(answer)];

@@ -1,4 +1,4 @@
-//! Produce (API 0): split by partition, append, and answer when the acks asked for are there.
+//! Produce (API 0): splits a request by partition, appends each batch, and responds once the requested acks are met.
 
 use std::sync::Arc;
 
@@ -21,24 +21,24 @@ use logbus_wire::messages::produce::{
     BatchIndexAndErrorMessage, LeaderIdAndEpoch, NodeEndpoint, PartitionProduceResponse,
 };
 
-/// A client that writes to internal topics must say that it is an administrator (`Topic.isInternal`).
+/// The client id that is required to write to internal topics (`Topic.isInternal`).
 const ADMIN_CLIENT_ID: &str = "__admin_client";
 
-/// The first version that names topics by id.
+/// The first version that identifies topics by id.
 const PRODUCE_BY_ID: i16 = 13;
 
-/// Where a batch's magic stands, and where its attributes end.
+/// Offset of the magic byte in a batch. `ATTRIBUTES_END` is the offset of the last byte of its attributes.
 const MAGIC_AT: usize = 16;
 const ATTRIBUTES_END: usize = 22;
 
-/// A batch whose part of the answer is not settled: where it stands, and what it waits for.
+/// A batch whose result is still pending.
 struct Waiting {
     place: Place,
     handle: Arc<Partition>,
     wait: Wait,
 }
 
-/// Where a batch stands: its topic in the request, and its part of the answer.
+/// The position of a batch: its topic's index in the request, and its index in the results.
 #[derive(Clone, Copy)]
 struct Place {
     topic: usize,
@@ -46,34 +46,34 @@ struct Place {
 }
 
 enum Wait {
-    /// Another appends it.
+    /// Another task is appending the batch.
     Append { size: u64, appending: Appending },
-    /// It is not durable or not committed yet.
+    /// The batch is appended, but not yet durable or committed.
     Safety(Safety),
 }
 
-/// What resolves when an append is durable, and when it is committed.
+/// Futures that resolve when an append is durable and when it is committed.
 struct Safety {
     durable: Option<Settled>,
     commit: Option<Settled>,
 }
 
-/// Stands in the answer where the outcome is not known yet.
+/// The placeholder for a result that is not known yet.
 const PENDING: PartitionAnswer =
     PartitionAnswer::Accepted { index: -1, base_offset: -1, log_append_time_ms: -1, log_start_offset: -1 };
 
-/// The answer as far as it is known.
+/// The results collected so far.
 #[derive(Default)]
 struct Results {
     topics: SmallVec<[TopicView; 2]>,
     partitions: SmallVec<[PartitionAnswer; 4]>,
     nodes: Vec<NodeEndpoint>,
-    /// What the whole request counts for in quotas.
+    /// The request size, which counts against the produce quota.
     size: usize,
 }
 
-/// Serves a produce. Before this returns everything is appended, or has its place behind what came earlier; only the
-/// answer may come later.
+/// Handles Produce. When this returns, every batch is appended or queued in order behind earlier ones. Only the
+/// response may come later.
 pub fn serve(service: &mut Service, call: Call, mut input: Reader) -> Dispatched {
     match ProduceView::read(&mut input, call.version) {
         Ok(request) => handle(&service.broker, &call, request),
@@ -94,7 +94,7 @@ fn handle(broker: &Arc<Broker>, call: &Call, mut request: ProduceView) -> Dispat
     match look(broker, call.version, &request) {
         Ok((terms, None)) => append_all(broker, call, request, Ok(terms)),
         Err(refusal) => append_all(broker, call, request, Err(refusal)),
-        // The next batch of the producer may need no word, and must not come before this one.
+        // Block later requests: the producer's next batch may need no verification, and must not overtake this one.
         Ok((mut terms, Some(unknown))) => {
             let (broker, call) = (Arc::clone(broker), call.clone());
             Dispatched::First(Box::pin(async move {
@@ -105,10 +105,10 @@ fn handle(broker: &Arc<Broker>, call: &Call, mut request: ProduceView) -> Dispat
     }
 }
 
-/// Finds out which topics whoever asks may not write to.
+/// Marks the topics that the client is not authorized to write to.
 ///
 /// # Errors
-/// What refuses the whole request: records of a transaction that is not his.
+/// Fails the whole request if the client is not authorized for its transactional id.
 fn bar(broker: &Broker, call: &Call, request: &mut ProduceView, is_transactional: bool) -> Result<(), ProduceRefusal> {
     let rights = broker.rights(&call.origin);
     if let Some(id) = request.transactional_id().filter(|_| is_transactional) {
@@ -128,7 +128,7 @@ fn bar(broker: &Broker, call: &Call, request: &mut ProduceView, is_transactional
     Ok(())
 }
 
-/// Appends the batch of each partition under its terms.
+/// Appends each partition's batch, subject to its transaction terms.
 fn append_all(
     broker: &Arc<Broker>,
     call: &Call,
@@ -182,7 +182,7 @@ fn append_all(
     let (broker, call) = (Arc::clone(broker), call.clone());
     let wait = Duration::from_millis(u64::try_from(timeout_ms).unwrap_or(0));
     Dispatched::Later(Box::pin(async move {
-        // First the own log and disk, however long they take; the client's limit is for the other replicas.
+        // Wait for the local append and sync without a timeout. The client's timeout applies only to replication.
         let mut durable: SmallVec<[(Place, Settled); 4]> = SmallVec::new();
         for Waiting { place, handle, wait } in waiting {
             let safety = match wait {
@@ -202,7 +202,7 @@ fn append_all(
         let deadline = Instant::now() + wait;
         for (place, commit) in durable {
             let left = deadline.saturating_duration_since(Instant::now());
-            // The verdict is of the moment in which the high watermark passed the append, however long others take.
+            // The outcome was fixed when the high watermark passed the append, however long other partitions take.
             let outcome = timeout(left, settled(Some(commit))).await.unwrap_or(Err(ErrorCode::RequestTimedOut));
             if let Err(code) = outcome {
                 results.take_back(&broker, &call, place, code);
@@ -212,7 +212,7 @@ fn append_all(
     }))
 }
 
-/// Whether a request has records of a transaction (`RequestUtils.hasTransactionalRecords`).
+/// Returns whether a request has transactional records (`RequestUtils.hasTransactionalRecords`).
 fn is_transactional(request: &ProduceView) -> bool {
     let of_transaction = |part: &PartitionView| match part.records.get(MAGIC_AT..=ATTRIBUTES_END) {
         Some(&[2, .., high, low]) => Attributes(i16::from_be_bytes([high, low])).is_transactional(),
@@ -221,7 +221,7 @@ fn is_transactional(request: &ProduceView) -> bool {
     request.partitions.iter().any(of_transaction)
 }
 
-/// Waits for what is left of an append.
+/// Waits for one stage of an append, if it is pending.
 async fn settled(wait: Option<Settled>) -> Result<(), ErrorCode> {
     match wait {
         None => Ok(()),
@@ -230,7 +230,7 @@ async fn settled(wait: Option<Settled>) -> Result<(), ErrorCode> {
 }
 
 impl Safety {
-    /// What an append still waits for, if anything.
+    /// Returns the stages of an append that are still pending, if any.
     fn of(Appended { durable, commit, .. }: Appended) -> Option<Safety> {
         (durable.is_some() || commit.is_some()).then_some(Safety { durable, commit })
     }
@@ -250,7 +250,7 @@ impl Results {
     fn written(&self, call: &Call, acks: Result<Acks, ErrorCode>) -> Answer {
         let Results { topics, partitions, nodes, .. } = self;
         if acks == Ok(Acks::None) {
-            // There is no answer to carry an error: closing the connection is how the client learns of it.
+            // There is no response to carry an error, so closing the connection is the only way to signal it.
             return match partitions.iter().find_map(PartitionAnswer::refused) {
                 None => Answer::Nothing,
                 Some(p) => Answer::Close(format!("produce with acks=0 failed: {}", ErrorCode::from_code(p.error_code))),
@@ -259,7 +259,7 @@ impl Results {
         Answer::Send(write_answer(call.version, call.correlation_id, topics, partitions, nodes))
     }
 
-    /// Fills in what became of a batch that was left to another to append, and gives what it still waits for.
+    /// Records the result of a batch that another task appended, and returns its pending stages.
     fn appended(
         &mut self,
         broker: &Broker,
@@ -286,14 +286,14 @@ impl Results {
         }
     }
 
-    /// Refuses what was accepted: it did not become durable or committed.
+    /// Replaces a successful result with an error, because the batch did not become durable or committed.
     fn take_back(&mut self, broker: &Broker, call: &Call, Place { topic, at }: Place, code: ErrorCode) {
         let refused = self.refused(broker, call, topic, self.partitions[at].index(), refusal_of(code));
         self.partitions[at] = PartitionAnswer::Refused(Box::new(refused));
     }
 
-    /// A refusal, with the way to the leader where that is what the client lacks (KIP-951). That is also so when this
-    /// broker holds no such partition, or no longer, and others do.
+    /// Builds an error result, with the current leader if the client sent the batch to the wrong broker (KIP-951). That
+    /// includes partitions that only other brokers host.
     fn refused(
         &mut self,
         broker: &Broker,
@@ -348,7 +348,7 @@ fn append(
     }
 }
 
-/// Counts a refusal; a fault of the disk takes the whole directory out of service.
+/// Counts a failed append, and takes the whole log directory offline on a storage error.
 fn tell_of_failure(broker: &Broker, partition: &Partition, refusal: &ProduceRefusal) {
     broker.metrics.refused_of(&partition.name().topic, |refused| refused.produce += 1);
     if refusal.code == ErrorCode::KafkaStorageError {
@@ -386,7 +386,7 @@ fn refused(index: i32, refusal: ProduceRefusal) -> PartitionProduceResponse {
     }
 }
 
-/// Where the client finds the leader (KIP-951).
+/// Returns the current leader hint for a response (KIP-951).
 fn current_leader(broker: &Broker, topic: &str, topic_id: Uuid, partition: i32) -> LeaderIdAndEpoch {
     broker.leader_to_name(topic, topic_id, partition).map_or_else(LeaderIdAndEpoch::default, |(id, epoch)| {
         LeaderIdAndEpoch { leader_id: id.get(), leader_epoch: epoch.get() }

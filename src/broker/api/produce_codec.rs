@@ -1,5 +1,5 @@
-//! Produce on the wire, read and written by hand: a producer that sends a record a request would pay more for the
-//! structs of the schema than for the append. Both ways the tests hold every version against the schema.
+//! A hand-written codec for Produce. With one record per request, building the schema's structs would cost more than
+//! the append. The tests compare both directions with the schema in every version.
 
 use bytes::Bytes;
 use smallvec::SmallVec;
@@ -11,63 +11,63 @@ use logbus_wire::codec::{DecodeError, Put as _, Reader};
 use logbus_wire::messages::produce::{NodeEndpoint, PartitionProduceResponse, ProduceRequest, ProduceResponse};
 use logbus_wire::schema::{Message as _, Wire as _};
 
-/// A request as it lies in its frame.
+/// A Produce request that shares its frame's bytes.
 #[derive(Clone, Debug, Default)]
 pub struct ProduceView {
     /// The transactional id, if there is one.
     transactional_id: Option<Bytes>,
     /// `acks` as sent.
     pub acks: i16,
-    /// How long the client waits for replicas, ms.
+    /// How long the client waits for replication, in milliseconds.
     pub timeout_ms: i32,
     /// The topics, in order.
     pub topics: SmallVec<[TopicView; 2]>,
     /// The partitions of all topics, in order.
     pub partitions: SmallVec<[PartitionView; 4]>,
-    /// The size of the whole request.
+    /// The size of the whole request in bytes.
     pub size: usize,
 }
 
-/// A topic of a request.
+/// A topic in a request.
 #[derive(Clone, Debug, Default)]
 pub struct TopicView {
     name: Bytes,
-    /// Its id, in the versions that have one.
+    /// The topic id, in versions that have one.
     pub id: Uuid,
-    /// How many of the partitions are its own.
+    /// The number of its partitions in the request.
     pub partitions: usize,
     /// The error of all its partitions, if the write was not authorized.
     pub denied: Option<ErrorCode>,
 }
 
 impl TopicView {
-    /// Its name; empty in the versions that have ids.
+    /// Returns the topic name, which is empty in versions that use ids.
     pub fn name(&self) -> &str {
-        // Checked when it was read.
+        // Validated as UTF-8 during decoding.
         std::str::from_utf8(&self.name).unwrap_or_default()
     }
 }
 
-/// A partition of a request.
+/// A partition in a request.
 #[derive(Clone, Debug, Default)]
 pub struct PartitionView {
-    /// Its index.
+    /// The partition index.
     pub index: i32,
     /// The records, shared with the frame; empty when null.
     pub records: Bytes,
 }
 
 impl ProduceView {
-    /// The transactional id, if there is one.
+    /// Returns the transactional id, if there is one.
     pub fn transactional_id(&self) -> Option<&str> {
-        // Checked when it was read.
+        // Validated as UTF-8 during decoding.
         self.transactional_id.as_deref().map(|id| std::str::from_utf8(id).unwrap_or_default())
     }
 
-    /// Reads a request of a version that the schema knows.
+    /// Decodes a request in a supported version.
     ///
     /// # Errors
-    /// When the bytes are not such a request.
+    /// Returns an error if the request is malformed.
     pub fn read(input: &mut Reader, version: i16) -> Result<ProduceView, DecodeError> {
         let flexible = ProduceRequest::is_flexible(version);
         let transactional_id = input.text_len(flexible, false)?.map(|len| text(input, len)).transpose()?;
@@ -84,7 +84,7 @@ impl ProduceView {
             }
             topic.partitions = not_null(input, flexible)?;
             for _ in 0..topic.partitions {
-                // What a hostile count could make us keep is bounded as everywhere.
+                // Charge the decoder's memory budget, so that a hostile count cannot exhaust memory.
                 input.charge(size_of::<PartitionView>())?;
                 let index = input.i32()?;
                 let records = input.text_len(flexible, true)?.map(|len| input.bytes(len)).transpose()?;
@@ -119,26 +119,26 @@ fn text(input: &mut Reader, len: usize) -> Result<Bytes, DecodeError> {
     Ok(raw)
 }
 
-/// What became of a partition.
+/// The result for one partition.
 #[derive(Clone, Debug)]
 pub enum PartitionAnswer {
-    /// Appended.
+    /// The batch was appended.
     Accepted {
-        /// The partition.
+        /// The partition index.
         index: i32,
         /// Offset of the first record.
         base_offset: i64,
-        /// The broker's time where the topic stamps it, else -1.
+        /// The broker's timestamp if the topic uses `LogAppendTime`, otherwise -1.
         log_append_time_ms: i64,
         /// The log start offset.
         log_start_offset: i64,
     },
-    /// Not appended, or not committed.
+    /// The batch was not appended, or not committed.
     Refused(Box<PartitionProduceResponse>),
 }
 
 impl PartitionAnswer {
-    /// The partition.
+    /// Returns the partition index.
     pub const fn index(&self) -> i32 {
         match self {
             PartitionAnswer::Accepted { index, .. } => *index,
@@ -146,7 +146,7 @@ impl PartitionAnswer {
         }
     }
 
-    /// The refusal, if it is one.
+    /// Returns the error response, if the batch failed.
     pub fn refused(&self) -> Option<&PartitionProduceResponse> {
         match self {
             PartitionAnswer::Accepted { .. } => None,
@@ -155,7 +155,7 @@ impl PartitionAnswer {
     }
 }
 
-/// Writes an answer; `answers` are those of all topics, in the order of the request.
+/// Encodes a response. `results` covers the partitions of all topics, in request order.
 pub fn write_answer(
     version: i16,
     correlation_id: i32,
@@ -206,7 +206,8 @@ pub fn write_answer(
         if nodes.is_empty() || version < 10 {
             out.put_uvarint(0);
         } else {
-            // Rare, so the schema writes it: the tags are what it writes more than without them.
+            // Node endpoints are rare, so use the schema's encoder: the tagged fields are what it adds to an empty
+            // response.
             let bare = ProduceResponse::default().to_bytes(version);
             let tagged = ProduceResponse { node_endpoints: nodes.to_vec(), ..Default::default() }.to_bytes(version);
             out.put(&tagged[bare.len() - 1..]);
@@ -246,7 +247,7 @@ mod tests {
     }
 
     #[test]
-    fn a_request_reads_as_the_schema_reads_it_in_every_version() {
+    fn decodes_like_the_schema_in_every_version() {
         for version in ProduceRequest::VERSIONS {
             let wanted = request(version);
             let frame = Bytes::from(wanted.to_bytes(version).to_vec());
@@ -272,7 +273,7 @@ mod tests {
     }
 
     #[test]
-    fn an_answer_is_what_the_schema_writes_in_every_version() {
+    fn encodes_like_the_schema_in_every_version() {
         let refusal = PartitionProduceResponse {
             index: 5,
             error_code: 6,
@@ -314,7 +315,7 @@ mod tests {
                 };
                 let expected = Response::encode(&whole, ApiKey::Produce, version, 11);
                 let (Chunk::Bytes(written), Chunk::Bytes(expected)) = (&written.chunks[0], &expected.chunks[0]) else {
-                    panic!("both are bytes");
+                    panic!("expected byte chunks");
                 };
                 assert_eq!(written, expected, "version {version}");
             }

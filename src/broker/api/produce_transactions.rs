@@ -1,5 +1,5 @@
-//! What a produce of a transaction needs before anything of it is appended: a partition that the transaction is not open in
-//! asks the coordinator for its word.
+//! Verification of transactional produce requests (KIP-890). Before the first append to a partition, the coordinator
+//! must confirm that the partition is in the transaction.
 
 use std::sync::Arc;
 
@@ -12,19 +12,19 @@ use logbus_state::produce::{ProduceRefusal, TransactionTerms};
 use logbus_state::transactions::Producer;
 use logbus_wire::batch::BatchHeader;
 
-/// Under what the batch of each partition of a request may be appended, in their order; what is not there has no terms.
+/// The transaction terms of each partition, in request order. A missing entry means default terms.
 pub(super) type Terms = Vec<Result<TransactionTerms, ProduceRefusal>>;
 
-/// Partitions whose coordinator has to be asked, with their places in the request.
+/// The partitions that need verification by the coordinator, with their indexes in the request.
 pub(super) struct Unknown {
     asker: Asker,
     partitions: Vec<(usize, Arc<Partition>)>,
 }
 
-/// Looks at the batches of a transaction, and finds out which need a word.
+/// Checks the transactional batches of a request, and returns those that need verification.
 ///
 /// # Errors
-/// What refuses the whole request.
+/// Returns the error that fails the whole request.
 pub(super) fn look(
     broker: &Broker,
     version: i16,
@@ -39,7 +39,7 @@ pub(super) fn look(
     for topic in &request.topics {
         for part in parts.by_ref().take(topic.partitions) {
             let mut own = TransactionTerms { ends_epochs: joins, ticket: None };
-            // One that cannot be read is refused where it is judged, and so is one that may not be written.
+            // Malformed and unauthorized batches are rejected later, in `append_all`.
             let header = BatchHeader::parse(&part.records).ok().filter(BatchHeader::is_transactional);
             let header = header.filter(|_| topic.denied.is_none());
             let Some(header) = header else {
@@ -55,7 +55,7 @@ pub(super) fn look(
             } else {
                 broker.replicas.by_name(topic.name(), part.index)
             };
-            // Who is not here is refused as any other batch is.
+            // A partition that is not hosted here fails later, like any other batch.
             terms.push(match found.map(|held| (held.needs_word_for(writes.id, writes.epoch), held)) {
                 Ok((Ok(Some(ticket)), held)) => {
                     partitions.push((terms.len(), held));
@@ -74,7 +74,7 @@ pub(super) fn look(
     Ok((terms, unknown))
 }
 
-/// Asks the coordinator, and takes the terms from those that it does not vouch for.
+/// Verifies the partitions with the coordinator, and replaces the terms of those that fail with an error.
 pub(super) async fn ask(broker: &Arc<Broker>, version: i16, unknown: Unknown, terms: &mut Terms) {
     let Unknown { asker, partitions } = unknown;
     let (places, partitions): (Vec<usize>, Vec<Arc<Partition>>) = partitions.into_iter().unzip();
@@ -88,7 +88,7 @@ pub(super) async fn ask(broker: &Arc<Broker>, version: i16, unknown: Unknown, te
     }
 }
 
-/// What a producer is told of a word that was not given (`AddPartitionsToTxnManager`, `ReplicaManager`).
+/// Maps a verification error to the error for the producer (`AddPartitionsToTxnManager`, `ReplicaManager`).
 fn refusal(code: ErrorCode, version: i16) -> ProduceRefusal {
     let unsure = || {
         let message = format!(

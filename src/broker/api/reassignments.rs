@@ -1,4 +1,4 @@
-//! AlterPartitionReassignments (45) and ListPartitionReassignments (46): to the controller.
+//! AlterPartitionReassignments (45) and ListPartitionReassignments (46), which are forwarded to the controller.
 
 use std::sync::Arc;
 
@@ -12,7 +12,7 @@ use logbus_wire::messages::list_partition_reassignments::{
     ListPartitionReassignmentsRequest, ListPartitionReassignmentsResponse,
 };
 
-/// Serves AlterPartitionReassignments.
+/// Handles AlterPartitionReassignments.
 pub async fn alter(
     broker: Arc<Broker>,
     call: Call,
@@ -22,7 +22,7 @@ pub async fn alter(
     done.map_or_else(|refusal| request.refused(&refusal), |done| done.answer)
 }
 
-/// Serves ListPartitionReassignments.
+/// Handles ListPartitionReassignments.
 pub async fn list(
     broker: Arc<Broker>,
     call: Call,

@@ -1,4 +1,5 @@
-//! Refusals of whole requests: each answer has its own places for an error (`AbstractRequest.getErrorResponse`).
+//! Error responses for whole requests. Each response type carries errors in different fields
+//! (`AbstractRequest.getErrorResponse`).
 
 use std::collections::BTreeSet;
 
@@ -49,13 +50,13 @@ use logbus_wire::messages::update_features::{UpdateFeaturesRequest, UpdateFeatur
 use logbus_wire::messages::update_raft_voter::{UpdateRaftVoterRequest, UpdateRaftVoterResponse};
 use logbus_wire::schema::Request;
 
-/// A request that can be refused as a whole.
+/// A request that can be rejected as a whole.
 pub trait Refusable: Request {
-    /// The answer that refuses it.
+    /// Builds the error response.
     fn refused(&self, refusal: &Refusal) -> Self::Response;
 }
 
-/// Requests whose answers have one error, with or without its text.
+/// Implements `Refusable` for requests whose response has one error code and, optionally, a message.
 macro_rules! refusable {
     ($($request:ty => $response:ident { $code:ident $(, $text:ident)? };)*) => {$(
         impl Refusable for $request {
@@ -176,7 +177,7 @@ impl Refusable for ListPartitionReassignmentsRequest {
 impl Refusable for DescribeUserScramCredentialsRequest {
     fn refused(&self, refusal: &Refusal) -> DescribeUserScramCredentialsResponse {
         let (error_code, error_message) = (refusal.code.code(), Some(refusal.text()));
-        // Nobody is named in them.
+        // The results do not name the users.
         let result = DescribeUserScramCredentialsResult {
             error_code,
             error_message: error_message.clone(),
@@ -209,7 +210,7 @@ impl Refusable for FetchRequest {
             high_watermark: -1,
             ..PartitionData::default()
         };
-        // Versions with ids name no partition; in the others every topic has a name.
+        // Versions with topic ids get no per-partition errors. In the other versions every topic has a name.
         let named = self.topics.iter().filter(|topic| !topic.topic.is_empty());
         let responses = named.map(|topic| FetchableTopicResponse {
             topic: topic.topic.clone(),
@@ -225,10 +226,10 @@ impl Refusable for FetchRequest {
     }
 }
 
-/// Refuses a request that somebody may not send at all.
+/// A function that rejects a request that the client is not authorized to send.
 pub type Refuse = fn(&Call, Reader) -> Dispatched;
 
-/// Refuses a request with CLUSTER_AUTHORIZATION_FAILED.
+/// Rejects a request with CLUSTER_AUTHORIZATION_FAILED.
 pub fn cluster_authorization_failed<R: Refusable>(call: &Call, input: Reader) -> Dispatched {
     let refusal = Refusal::bare(ErrorCode::ClusterAuthorizationFailed);
     decoded::<R>(call, input, |request| now(call, &request.refused(&refusal)))

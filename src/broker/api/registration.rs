@@ -1,5 +1,5 @@
-//! AlterPartition (56), BrokerRegistration (62), BrokerHeartbeat (63), AllocateProducerIds (67), ControllerRegistration (70)
-//! and AssignReplicasToDirs (73): other nodes ask this node's controller.
+//! Requests from other nodes to this node's controller: AlterPartition (56), BrokerRegistration (62), BrokerHeartbeat
+//! (63), AllocateProducerIds (67), ControllerRegistration (70) and AssignReplicasToDirs (73).
 
 use std::sync::Arc;
 
@@ -18,12 +18,12 @@ use logbus_wire::messages::broker_heartbeat::{BrokerHeartbeatRequest, BrokerHear
 use logbus_wire::messages::broker_registration::{BrokerRegistrationRequest, BrokerRegistrationResponse};
 use logbus_wire::messages::controller_registration::{ControllerRegistrationRequest, ControllerRegistrationResponse};
 
-/// This node's controller, which may not be the active one: it says so itself.
+/// Returns this node's controller. If it is not the active one, it reports that itself.
 pub(super) fn controller(broker: &Broker) -> Result<&Controller, Refusal> {
     broker.controller.local().ok_or_else(|| Refusal::bare(ErrorCode::NotController))
 }
 
-/// Serves BrokerRegistration.
+/// Handles BrokerRegistration.
 pub async fn register(broker: Arc<Broker>, _: Call, request: BrokerRegistrationRequest) -> BrokerRegistrationResponse {
     let id = request.broker_id;
     let outcome = match controller(&broker) {
@@ -34,15 +34,15 @@ pub async fn register(broker: Arc<Broker>, _: Call, request: BrokerRegistrationR
         Ok(broker_epoch) => BrokerRegistrationResponse { broker_epoch, ..BrokerRegistrationResponse::default() },
         Err(refusal) => {
             if refusal.code != ErrorCode::NotController {
-                // The answer has no room for the reason.
-                limited!(warn, broker = id, "registration refused: {}", refusal.text());
+                // The response has no field for the reason.
+                limited!(warn, broker = id, "rejected broker registration: {}", refusal.text());
             }
             BrokerRegistrationResponse { error_code: refusal.code.code(), ..BrokerRegistrationResponse::default() }
         }
     }
 }
 
-/// Serves AlterPartition.
+/// Handles AlterPartition.
 pub async fn alter_partition(broker: Arc<Broker>, _: Call, request: AlterPartitionRequest) -> AlterPartitionResponse {
     let outcome = match controller(&broker) {
         Ok(controller) => controller.alter_partition(request).await.map(|done| done.answer),
@@ -54,7 +54,7 @@ pub async fn alter_partition(broker: Arc<Broker>, _: Call, request: AlterPartiti
     })
 }
 
-/// Serves AssignReplicasToDirs.
+/// Handles AssignReplicasToDirs.
 pub async fn assign_replicas_to_dirs(
     broker: Arc<Broker>,
     _: Call,
@@ -70,7 +70,7 @@ pub async fn assign_replicas_to_dirs(
     })
 }
 
-/// Serves ControllerRegistration.
+/// Handles ControllerRegistration.
 pub async fn register_controller(
     broker: Arc<Broker>,
     _: Call,
@@ -90,7 +90,7 @@ pub async fn register_controller(
     }
 }
 
-/// Serves BrokerHeartbeat, and notes whose heartbeats come through the connection.
+/// Handles BrokerHeartbeat, and associates the connection with the broker that sent it.
 pub fn serve_heartbeat(service: &mut Service, call: Call, input: Reader) -> Dispatched {
     decoded::<BrokerHeartbeatRequest>(&call.clone(), input, |request| {
         let id = BrokerId(request.broker_id);
@@ -120,7 +120,7 @@ async fn heartbeat(broker: Arc<Broker>, _: Call, request: BrokerHeartbeatRequest
     }
 }
 
-/// Serves AllocateProducerIds.
+/// Handles AllocateProducerIds.
 pub async fn allocate_producer_ids(
     broker: Arc<Broker>,
     _: Call,

@@ -1,4 +1,4 @@
-//! An encoded answer: bytes and ranges of segment files, in the order they leave.
+//! An encoded response, as a sequence of in-memory bytes and segment file ranges.
 
 use bytes::Bytes;
 use smallvec::{SmallVec, smallvec};
@@ -10,17 +10,17 @@ use logbus_wire::codec::Writer;
 use logbus_wire::header::write_response_header;
 use logbus_wire::schema::Message;
 
-/// A piece of an answer.
+/// A part of a response.
 #[derive(Clone, Debug)]
 pub enum Chunk {
     /// Bytes in memory.
     Bytes(Bytes),
-    /// Bytes of a segment, sent without passing through memory.
+    /// A range of a segment file, sent with zero copy.
     File(FileSlice),
 }
 
 impl Chunk {
-    /// Its length in bytes.
+    /// Returns the length in bytes.
     #[inline]
     pub fn len(&self) -> usize {
         match self {
@@ -29,24 +29,24 @@ impl Chunk {
         }
     }
 
-    /// Whether nothing is in it.
+    /// Returns whether the chunk is empty.
     #[inline]
     pub fn is_empty(&self) -> bool {
         self.len() == 0
     }
 }
 
-/// A whole answer with its length prefix and header.
+/// A complete response, including its length prefix and header.
 #[derive(Clone, Debug)]
 pub struct Response {
-    /// The pieces, in order.
+    /// The chunks, in order.
     pub chunks: SmallVec<[Chunk; 1]>,
-    /// Errors that it tells, if there are any and nobody counted them.
+    /// The error codes in the response, if it has any that are not yet counted in the metrics.
     pub errors: Option<Box<[ErrorCode]>>,
 }
 
 impl Response {
-    /// Encodes a message as the answer to request `correlation_id`.
+    /// Encodes a message as the response to request `correlation_id`.
     #[inline]
     pub fn encode<M: Message>(message: &M, key: ApiKey, version: i16, correlation_id: i32) -> Response {
         let mut out = Self::begin(key, version, correlation_id);
@@ -54,13 +54,13 @@ impl Response {
         Response { errors: errors_of(message), ..Self::finish(out, std::iter::empty()) }
     }
 
-    /// An answer whose body is encoded already, and perhaps shared with other answers.
+    /// Creates a response from an encoded body, which may be shared with other responses.
     #[inline]
     pub fn of_body(body: Bytes, key: ApiKey, version: i16, correlation_id: i32) -> Response {
         Self::finish(Self::begin(key, version, correlation_id), std::iter::once(Chunk::Bytes(body)))
     }
 
-    /// The length prefix, still zero, and the response header.
+    /// Starts a response with a zero length prefix and the response header.
     #[inline]
     pub fn begin(key: ApiKey, version: i16, correlation_id: i32) -> Writer {
         let mut out = Writer::with_capacity(128);
@@ -72,30 +72,30 @@ impl Response {
     /// Sets the length prefix of `head` to cover it and everything after it.
     #[inline]
     pub fn finish(mut head: Writer, tail: impl Iterator<Item = Chunk>) -> Response {
-        // The head's place: it is whole once the length of the rest is known.
+        // A placeholder for the head, which is complete only once the total length is known.
         let mut chunks: SmallVec<[Chunk; 1]> = smallvec![Chunk::Bytes(Bytes::new())];
         chunks.extend(tail);
         let len = head.len() - 4 + chunks.iter().map(Chunk::len).sum::<usize>();
-        // A frame cannot pass 2 GiB: fetch answers are capped far below by fetch.max.bytes.
+        // A frame cannot exceed 2 GiB, because `fetch.max.bytes` caps Fetch responses far below that.
         head[..4].copy_from_slice(&i32::try_from(len).unwrap_or(i32::MAX).to_be_bytes());
         chunks[0] = Chunk::Bytes(head.into());
         Response { chunks, errors: None }
     }
 
-    /// Its length in bytes, prefix included.
+    /// Returns the length in bytes, including the prefix.
     #[inline]
     pub fn len(&self) -> usize {
         self.chunks.iter().map(Chunk::len).sum()
     }
 
-    /// Never: an answer has at least its header.
+    /// Always returns `false`, because a response has at least a header.
     #[inline]
     pub fn is_empty(&self) -> bool {
         self.chunks.is_empty()
     }
 }
 
-/// The errors in a message, each once (`AbstractResponse.errorCounts` has how often).
+/// Returns the distinct error codes in a message. Unlike `AbstractResponse.errorCounts`, it does not count them.
 fn errors_of<M: Message>(message: &M) -> Option<Box<[ErrorCode]>> {
     let mut found: SmallVec<[ErrorCode; 4]> = SmallVec::new();
     message.error_codes(false, &mut |code| {

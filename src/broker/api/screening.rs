@@ -1,7 +1,8 @@
-//! Authorizes the parts of a request that the controller decides (`ControllerApis`).
+//! Authorizes the individual entries of requests for the controller (`ControllerApis`).
 //!
-//! Only authorized entries reach the controller. Every other entry is answered here, even one that looks invalid or names
-//! nothing: the controller decides on its uncommitted state, which may have a topic that the image does not have yet.
+//! Only authorized entries reach the controller. Every other entry gets its error here, even if it looks invalid or
+//! names nothing that exists: the controller works on its uncommitted state, which may have a topic that the image does
+//! not have yet.
 
 use std::collections::{HashMap, HashSet};
 use std::hash::Hash;
@@ -28,9 +29,9 @@ const DUPLICATE_NAME: &str = "Duplicate topic name.";
 
 /// The result of authorizing a request, whose response is an `A`.
 pub enum Screening<A> {
-    /// The controller may decide the whole request.
+    /// The whole request may go to the controller.
     Allowed,
-    /// The controller may decide what is left of the request. The function adds the removed entries to its response.
+    /// The rest of the request may go to the controller. The function adds the removed entries to its response.
     Partial(Box<dyn FnOnce(&mut A) + Send>),
     /// The request must not reach the controller. This is its response.
     Denied(A),
@@ -40,7 +41,7 @@ impl<A> Screening<A> {
     /// Runs `decide` unless the request was denied, and completes its response.
     ///
     /// # Errors
-    /// Those of `decide`.
+    /// Returns the error of `decide`.
     pub async fn run<F>(self, decide: impl FnOnce() -> F) -> Result<Answered<A>, Refusal>
     where
         F: Future<Output = Result<Answered<A>, Refusal>>,
@@ -64,7 +65,7 @@ pub trait Screened: Forwarded + Send {
     fn screen(&mut self, principal: &Principal, rights: &Rights, image: &MetadataImage) -> Screening<Self::Response>;
 }
 
-/// Screens a request, unless its principal may do everything.
+/// Screens a request, unless its principal has unrestricted access.
 pub fn screen<R: Screened>(
     request: &mut R,
     principal: &Principal,
@@ -74,11 +75,11 @@ pub fn screen<R: Screened>(
     if rights.are_bounded() { request.screen(principal, rights, image) } else { Screening::Allowed }
 }
 
-/// Has the controller decide what whoever asks may have done. A broker that is no controller passes all of it on: the rights
-/// are the controller's to judge.
+/// Forwards the authorized part of a request to the controller. A broker that is not a controller forwards all of it,
+/// and the controller authorizes it.
 ///
 /// # Errors
-/// As [`crate::runtime::controller_link::ControllerLink::forward`].
+/// Fails like [`crate::runtime::controller_link::ControllerLink::forward`].
 pub async fn forward<R: Screened>(
     broker: &Broker,
     call: &Call,
@@ -89,7 +90,8 @@ pub async fn forward<R: Screened>(
     screening.run(|| broker.controller.forward_in(call.version, &call.origin, request)).await
 }
 
-/// What whoever asks may do to what the controller decides, as far as this node is to judge.
+/// Returns the permissions that this node enforces on controller requests. They are unrestricted on a broker that is
+/// not a controller, because the controller authorizes those requests.
 pub fn rights_here(broker: &Broker, origin: &Arc<Origin>) -> Rights {
     if broker.controller.local().is_some() { broker.rights(origin) } else { Rights::ALL }
 }
@@ -214,18 +216,18 @@ impl Screened for CreatePartitionsRequest {
     }
 }
 
-/// Whether somebody may change the settings of a resource.
+/// Checks that the client is authorized to alter the configs of a resource.
 ///
 /// # Errors
-/// The code of the kind of resource whose right is missing.
+/// Returns the authorization error for the resource type.
 pub fn may_alter_configs(rights: &Rights, kind: ConfigKind, name: &str) -> Result<(), ErrorCode> {
     may_configure(rights, Operation::AlterConfigs, kind, name)
 }
 
-/// Whether somebody may see the settings of a resource.
+/// Checks that the client is authorized to describe the configs of a resource.
 ///
 /// # Errors
-/// As [`may_alter_configs`].
+/// Fails like [`may_alter_configs`].
 pub fn may_describe_configs(rights: &Rights, kind: ConfigKind, name: &str) -> Result<(), ErrorCode> {
     may_configure(rights, Operation::DescribeConfigs, kind, name)
 }
@@ -245,7 +247,7 @@ fn authorize_alter_configs(rights: &Rights, resource_type: i8, name: &str) -> Re
     may_alter_configs(rights, kind, name).map_err(Refusal::bare)
 }
 
-/// Both requests that alter settings differ in their modules alone.
+/// Implements `Screened` for both config-altering requests, which differ only in their modules.
 macro_rules! screened_configs {
     ($($module:ident :: $request:ident;)*) => {$(
         impl Screened for $module::$request {

@@ -1,5 +1,5 @@
-//! The table of served APIs. A row holds everything that the request pipeline needs to know about its API; `row` explains
-//! the columns.
+//! The table of supported APIs. A row holds everything that the request pipeline needs to know about its API, and `row`
+//! explains the columns.
 
 mod row;
 
@@ -10,9 +10,10 @@ pub use self::row::{Api, Quota};
 pub(super) use self::row::{Authorization, ThrottleField};
 use super::broker_topics::{CoordinatorTopics, context};
 use super::call::{Call, later};
+use super::gate::rewrite;
 use super::{
     acls, api_versions, brokers, changes, client_quotas, cluster, configs, coordinators, elections, envelopes,
-    features, fetch, gate, groups, log_dirs, login, metadata, metadata_log, offsets, on_behalf, partitions, produce,
+    features, fetch, groups, log_dirs, login, metadata, metadata_log, offsets, on_behalf, partitions, produce,
     reassignments, refusals, registration, tokens, topics, transactional_offsets, transactions, users, voters,
 };
 use crate::runtime::broker::Broker;
@@ -26,7 +27,7 @@ const BROKER: &[Face] = &[Face::Broker];
 const CONTROLLER: &[Face] = &[Face::Controller];
 const BOTH: &[Face] = &[Face::Broker, Face::Controller];
 
-/// Everything that is served, by key.
+/// All supported APIs, in key order.
 pub const TABLE: &[Api] = apis! {
     produce::ProduceRequest on BROKER {
         acls: handler[Write Topic, Write TransactionalId], quota: Produced later, audit: none, route: local,
@@ -37,7 +38,7 @@ pub const TABLE: &[Api] = apis! {
         serve: direct fetch::serve,
     }
     fetch::FetchRequest on CONTROLLER {
-        acls: gate[ClusterAction Cluster], quota: Exempt, audit: none, route: local,
+        acls: pipeline[ClusterAction Cluster], quota: Exempt, audit: none, route: local,
         serve: later metadata_log::fetch,
     }
     list_offsets::ListOffsetsRequest on BROKER {
@@ -156,15 +157,15 @@ pub const TABLE: &[Api] = apis! {
         serve: later transactional_offsets::commit,
     }
     describe_acls::DescribeAclsRequest on BOTH {
-        acls: gate[Describe Cluster], quota: Time first(0), audit: none, route: local,
+        acls: pipeline[Describe Cluster], quota: Time first(0), audit: none, route: local,
         serve: later acls::describe,
     }
     create_acls::CreateAclsRequest on BOTH {
-        acls: gate[Alter Cluster], quota: Time first(0), audit: changes, route: controller,
+        acls: pipeline[Alter Cluster], quota: Time first(0), audit: changes, route: controller,
         serve: later acls::create,
     }
     delete_acls::DeleteAclsRequest on BOTH {
-        acls: gate[Alter Cluster], quota: Time first(0), audit: changes, route: controller,
+        acls: pipeline[Alter Cluster], quota: Time first(0), audit: changes, route: controller,
         serve: later acls::delete,
     }
     describe_configs::DescribeConfigsRequest on BROKER {
@@ -178,11 +179,11 @@ pub const TABLE: &[Api] = apis! {
         serve: later configs::alter_all,
     }
     alter_replica_log_dirs::AlterReplicaLogDirsRequest on BROKER {
-        acls: gate[Alter Cluster], quota: Time first(0), audit: changes, route: local,
+        acls: pipeline[Alter Cluster], quota: Time first(0), audit: changes, route: local,
         serve: later log_dirs::alter,
     }
     describe_log_dirs::DescribeLogDirsRequest on BROKER {
-        acls: gate[Describe Cluster], quota: Time first(0), audit: none, route: local,
+        acls: pipeline[Describe Cluster], quota: Time first(0), audit: none, route: local,
         serve: later log_dirs::describe,
     }
     sasl_authenticate::SaslAuthenticateRequest on BOTH {
@@ -216,7 +217,7 @@ pub const TABLE: &[Api] = apis! {
         },
     }
     elect_leaders::ElectLeadersRequest on BOTH {
-        acls: gate[Alter Cluster], quota: Time first(0), audit: changes, route: controller,
+        acls: pipeline[Alter Cluster], quota: Time first(0), audit: changes, route: controller,
         serve: later elections::elect,
     }
     incremental_alter_configs::IncrementalAlterConfigsRequest on BOTH {
@@ -225,11 +226,11 @@ pub const TABLE: &[Api] = apis! {
         serve: later configs::alter_incrementally,
     }
     alter_partition_reassignments::AlterPartitionReassignmentsRequest on BOTH {
-        acls: gate[Alter Cluster], quota: Time first(0), audit: changes, route: controller,
+        acls: pipeline[Alter Cluster], quota: Time first(0), audit: changes, route: controller,
         serve: later reassignments::alter,
     }
     list_partition_reassignments::ListPartitionReassignmentsRequest on BOTH {
-        acls: gate[Describe Cluster], quota: Time first(0), audit: none, route: controller,
+        acls: pipeline[Describe Cluster], quota: Time first(0), audit: none, route: controller,
         serve: later reassignments::list,
     }
     offset_delete::OffsetDeleteRequest on BROKER {
@@ -239,41 +240,41 @@ pub const TABLE: &[Api] = apis! {
         },
     }
     describe_client_quotas::DescribeClientQuotasRequest on BROKER {
-        acls: gate[DescribeConfigs Cluster], quota: Time first(0), audit: none, route: local,
+        acls: pipeline[DescribeConfigs Cluster], quota: Time first(0), audit: none, route: local,
         serve: later client_quotas::describe,
     }
     alter_client_quotas::AlterClientQuotasRequest on BOTH {
-        acls: gate[AlterConfigs Cluster], quota: Time first(0), audit: changes, route: controller,
+        acls: pipeline[AlterConfigs Cluster], quota: Time first(0), audit: changes, route: controller,
         serve: later client_quotas::alter,
     }
     describe_user_scram_credentials::DescribeUserScramCredentialsRequest on BROKER {
-        acls: gate[Describe Cluster], quota: Time first(0), audit: none, route: local,
+        acls: pipeline[Describe Cluster], quota: Time first(0), audit: none, route: local,
         serve: later users::describe,
     }
     alter_user_scram_credentials::AlterUserScramCredentialsRequest on BOTH {
-        acls: gate[Alter Cluster], quota: Time first(0), audit: changes, route: controller,
+        acls: pipeline[Alter Cluster], quota: Time first(0), audit: changes, route: controller,
         serve: later users::alter,
     }
     describe_quorum::DescribeQuorumRequest on BOTH {
-        acls: gate[Describe Cluster], quota: Time absent, audit: none, route: local,
+        acls: pipeline[Describe Cluster], quota: Time absent, audit: none, route: local,
         serve: later cluster::describe_quorum,
     }
     alter_partition::AlterPartitionRequest on CONTROLLER {
-        acls: gate[ClusterAction Cluster], quota: Exempt, audit: none, route: local,
+        acls: pipeline[ClusterAction Cluster], quota: Exempt, audit: none, route: local,
         serve: later registration::alter_partition,
     }
     update_features::UpdateFeaturesRequest on BOTH {
-        acls: gate[Alter Cluster], quota: Time first(0), audit: changes, route: controller,
+        acls: pipeline[Alter Cluster], quota: Time first(0), audit: changes, route: controller,
         serve: later features::update,
     }
     envelope::EnvelopeRequest on CONTROLLER {
-        acls: gate[ClusterAction Cluster], quota: Exempt, audit: none, route: local,
+        acls: pipeline[ClusterAction Cluster], quota: Exempt, audit: none, route: local,
         serve: later async |broker: Arc<Broker>, call: Call, request| {
             envelopes::serve(broker, call, request, forwarded).await
         },
     }
     fetch_snapshot::FetchSnapshotRequest on CONTROLLER {
-        acls: gate[ClusterAction Cluster], quota: Exempt, audit: none, route: local,
+        acls: pipeline[ClusterAction Cluster], quota: Exempt, audit: none, route: local,
         serve: later metadata_log::fetch_snapshot,
     }
     describe_cluster::DescribeClusterRequest on BROKER {
@@ -281,7 +282,7 @@ pub const TABLE: &[Api] = apis! {
         serve: later cluster::describe,
     }
     describe_cluster::DescribeClusterRequest on CONTROLLER {
-        acls: gate[Alter Cluster], quota: Time first(0), audit: none, route: local,
+        acls: pipeline[Alter Cluster], quota: Time first(0), audit: none, route: local,
         serve: later cluster::describe_controllers,
     }
     describe_producers::DescribeProducersRequest on BROKER {
@@ -289,15 +290,15 @@ pub const TABLE: &[Api] = apis! {
         serve: later partitions::describe_producers,
     }
     broker_registration::BrokerRegistrationRequest on CONTROLLER {
-        acls: gate[ClusterAction Cluster], quota: Exempt, audit: none, route: local,
+        acls: pipeline[ClusterAction Cluster], quota: Exempt, audit: none, route: local,
         serve: later registration::register,
     }
     broker_heartbeat::BrokerHeartbeatRequest on CONTROLLER {
-        acls: gate[ClusterAction Cluster], quota: Exempt, audit: none, route: local,
+        acls: pipeline[ClusterAction Cluster], quota: Exempt, audit: none, route: local,
         serve: direct registration::serve_heartbeat,
     }
     unregister_broker::UnregisterBrokerRequest on BOTH {
-        acls: gate[Alter Cluster], quota: Time first(0), audit: changes, route: controller,
+        acls: pipeline[Alter Cluster], quota: Time first(0), audit: changes, route: controller,
         serve: later brokers::unregister,
     }
     describe_transactions::DescribeTransactionsRequest on BROKER {
@@ -309,19 +310,19 @@ pub const TABLE: &[Api] = apis! {
         serve: later transactions::list,
     }
     allocate_producer_ids::AllocateProducerIdsRequest on CONTROLLER {
-        acls: gate[ClusterAction Cluster], quota: Exempt, audit: none, route: local,
+        acls: pipeline[ClusterAction Cluster], quota: Exempt, audit: none, route: local,
         serve: later registration::allocate_producer_ids,
     }
     controller_registration::ControllerRegistrationRequest on CONTROLLER {
-        acls: gate[ClusterAction Cluster], quota: Exempt, audit: none, route: local,
+        acls: pipeline[ClusterAction Cluster], quota: Exempt, audit: none, route: local,
         serve: later registration::register_controller,
     }
     assign_replicas_to_dirs::AssignReplicasToDirsRequest on CONTROLLER {
-        acls: gate[ClusterAction Cluster], quota: Exempt, audit: none, route: local,
+        acls: pipeline[ClusterAction Cluster], quota: Exempt, audit: none, route: local,
         serve: later registration::assign_replicas_to_dirs,
     }
     list_config_resources::ListConfigResourcesRequest on BROKER {
-        acls: gate[DescribeConfigs Cluster], quota: Time first(0), audit: none, route: local,
+        acls: pipeline[DescribeConfigs Cluster], quota: Time first(0), audit: none, route: local,
         serve: later configs::list_resources,
     }
     describe_topic_partitions::DescribeTopicPartitionsRequest on BROKER {
@@ -329,25 +330,25 @@ pub const TABLE: &[Api] = apis! {
         serve: later metadata::describe_topic_partitions,
     }
     add_raft_voter::AddRaftVoterRequest on BOTH {
-        acls: gate[Alter Cluster], quota: Time first(0), audit: changes, route: local,
+        acls: pipeline[Alter Cluster], quota: Time first(0), audit: changes, route: local,
         serve: later voters::add,
     }
     remove_raft_voter::RemoveRaftVoterRequest on BOTH {
-        acls: gate[Alter Cluster], quota: Time first(0), audit: changes, route: local,
+        acls: pipeline[Alter Cluster], quota: Time first(0), audit: changes, route: local,
         serve: later voters::remove,
     }
     update_raft_voter::UpdateRaftVoterRequest on CONTROLLER {
-        acls: gate[ClusterAction Cluster], quota: Exempt, audit: none, route: local,
+        acls: pipeline[ClusterAction Cluster], quota: Exempt, audit: none, route: local,
         serve: later voters::update,
     }
     unregister_controller::UnregisterControllerRequest on BOTH {
-        acls: gate[Alter Cluster], quota: Time first(0), audit: changes, route: controller,
+        acls: pipeline[Alter Cluster], quota: Time first(0), audit: changes, route: controller,
         serve: later brokers::unregister_controller,
     }
 };
 
-/// What brokers ask of each other for who has logged in at an admin daemon. Kafka's brokers have no such thing: it is advertised to
-/// nobody.
+/// The inter-broker Envelope, for requests from clients of an admin daemon. It is a logbus extension and is not
+/// advertised.
 static ON_BEHALF: &[Api] = apis! {
     envelope::EnvelopeRequest on BROKER {
         acls: handler[ClusterAction Cluster], quota: Exempt, audit: none, route: local,
@@ -355,7 +356,7 @@ static ON_BEHALF: &[Api] = apis! {
     }
 };
 
-/// The rows of a face by their key, so that a request finds its own without a search.
+/// The rows of one listener role, indexed by API key for constant-time lookup.
 type Index = [Option<&'static Api>; 128];
 
 const fn index(face: Face) -> Index {
@@ -366,7 +367,7 @@ const fn index(face: Face) -> Index {
         let mut at = 0;
         while at < api.faces.len() {
             if api.faces[at] as usize == face as usize {
-                assert!(index[api.key.code() as usize].is_none(), "a key has one row on each side");
+                assert!(index[api.key.code() as usize].is_none(), "duplicate API key for one listener role");
                 index[api.key.code() as usize] = Some(api);
             }
             at += 1;
@@ -386,18 +387,18 @@ const fn rows(face: Face) -> &'static Index {
     }
 }
 
-/// The row of a key from the wire.
+/// Returns the row for an API key on a listener role.
 pub fn find(face: Face, key: i16) -> Option<&'static Api> {
     let advertised = rows(face).get(usize::try_from(key).ok()?).copied().flatten();
     advertised.or_else(|| ON_BEHALF.iter().find(|own| face == Face::Broker && key == own.key.code()))
 }
 
-/// What is advertised on a side of the node, by key.
+/// Returns the APIs advertised on a listener role, in key order.
 pub fn served(face: Face) -> impl Iterator<Item = ApiKey> {
     rows(face).iter().flatten().map(|api| api.key)
 }
 
-/// The row of a request that another broker forwards.
+/// Returns the row of an API that brokers may forward.
 fn forwarded(key: ApiKey) -> Option<&'static Api> {
     find(Face::Controller, key.code()).filter(|api| api.decide.is_some())
 }

@@ -1,7 +1,7 @@
-//! Delegation tokens: CreateDelegationToken (38), RenewDelegationToken (39), ExpireDelegationToken (40) and
-//! DescribeDelegationToken (41). Without `delegation.token.secret.key` there are none.
+//! CreateDelegationToken (38), RenewDelegationToken (39), ExpireDelegationToken (40) and DescribeDelegationToken (41).
+//! Tokens are disabled unless `delegation.token.secret.key` is set.
 //!
-//! The controller decides, and knows no secret: the HMAC that a token is known by is turned into its id here, and back.
+//! The controller manages tokens without knowing the secret, so this module converts between a token's HMAC and its id.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -33,12 +33,13 @@ use logbus_wire::schema::Request;
 
 const NOT_ALLOWED: i16 = ErrorCode::DelegationTokenRequestNotAllowed.code();
 const OFF: i16 = ErrorCode::DelegationTokenAuthDisabled.code();
-/// The time in an answer that has none (`DelegationTokenManager.ErrorTimestamp`).
+/// The timestamp in an error response (`DelegationTokenManager.ErrorTimestamp`).
 const NO_TIME: i64 = -1;
-/// How long the news of a token may take to come.
+/// Maximum time to wait for a new token to reach this node's metadata.
 const NEWS: Duration = Duration::from_secs(1);
 
-/// Whether a connection says who is there, and nobody listens: a token is a password.
+/// Returns whether a connection may be used for token requests. It must be authenticated, because a token is a
+/// credential.
 fn may_ask(broker: &Broker, origin: &Origin) -> bool {
     let listener = broker.config.listeners().iter().find(|listener| *listener.name == *origin.listener);
     match listener.map(|listener| listener.protocol) {
@@ -48,7 +49,7 @@ fn may_ask(broker: &Broker, origin: &Origin) -> bool {
     }
 }
 
-/// The owner that a request names, or else whoever asks.
+/// Returns the owner named in a request, which defaults to the requester.
 fn owner_of(request: &CreateDelegationTokenRequest, who: &Principal) -> Principal {
     match (&request.owner_principal_type, &request.owner_principal_name) {
         (Some(kind), Some(name)) if !name.is_empty() => Principal { kind: kind.clone(), name: name.clone() },
@@ -105,7 +106,7 @@ impl TokenRequest for DescribeDelegationTokenRequest {
     }
 }
 
-/// Refuses a token request from a client that authenticated with a token.
+/// Rejects a token request from a client that authenticated with a token.
 pub(super) fn refuse<R: TokenRequest>(call: &Call, input: Reader) -> Dispatched {
     decoded::<R>(call, input, |request| now(call, &request.not_allowed(&call.origin.principal)))
 }
@@ -139,7 +140,7 @@ impl Screened for ExpireDelegationTokenRequest {
     }
 }
 
-/// Serves CreateDelegationToken.
+/// Handles CreateDelegationToken.
 pub async fn create(
     broker: Arc<Broker>,
     call: Call,
@@ -170,7 +171,7 @@ pub async fn create(
     }
 }
 
-/// Waits until this node knows a token that another one made: whoever asked may use it here at once.
+/// Waits until a new token is in this node's metadata, so that the client can use it here immediately.
 async fn know(broker: &Broker, id: &str) {
     let is_there = |image: &MetadataImage| image.delegation_tokens().any(|token| token.token_id == id);
     let (image, mut updates) = broker.metadata.subscribe();
@@ -180,7 +181,7 @@ async fn know(broker: &Broker, id: &str) {
     }
 }
 
-/// The id of the token that an HMAC belongs to, as the controller wants it in the HMAC's place.
+/// Returns the id of the token with this HMAC. The controller expects it in place of the HMAC.
 fn id_of(broker: &Broker, hmac: &[u8]) -> Result<Bytes, ErrorCode> {
     if !broker.logins.has_tokens() {
         return Err(ErrorCode::DelegationTokenAuthDisabled);
@@ -195,7 +196,7 @@ fn not_renewed(error_code: i16, expiry_timestamp_ms: i64) -> RenewDelegationToke
     RenewDelegationTokenResponse { error_code, expiry_timestamp_ms, ..Default::default() }
 }
 
-/// Serves RenewDelegationToken.
+/// Handles RenewDelegationToken.
 pub async fn renew(
     broker: Arc<Broker>,
     call: Call,
@@ -216,7 +217,7 @@ fn not_expired(error_code: i16, expiry_timestamp_ms: i64) -> ExpireDelegationTok
     ExpireDelegationTokenResponse { error_code, expiry_timestamp_ms, ..Default::default() }
 }
 
-/// Serves ExpireDelegationToken.
+/// Handles ExpireDelegationToken.
 pub async fn expire(
     broker: Arc<Broker>,
     call: Call,
@@ -233,7 +234,8 @@ pub async fn expire(
     done.map_or_else(|refusal| not_expired(refusal.code.code(), 0), |done| done.answer)
 }
 
-/// Serves DescribeDelegationToken: those that whoever asks owns, asked for or may renew, and those that he may see.
+/// Handles DescribeDelegationToken. Returns the tokens that the client owns, requested or may renew, and those that it
+/// is authorized to describe.
 pub async fn describe(
     broker: Arc<Broker>,
     call: Call,

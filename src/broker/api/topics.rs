@@ -1,4 +1,5 @@
-//! CreateTopics (19), DeleteTopics (20) and CreatePartitions (37): to the controller, and back once it is done here too.
+//! CreateTopics (19), DeleteTopics (20) and CreatePartitions (37). They are forwarded to the controller, and the
+//! response waits until this broker has applied the change.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -19,21 +20,21 @@ use logbus_wire::messages::create_topics::{
 };
 use logbus_wire::messages::delete_topics::{DeletableTopicResult, DeleteTopicsRequest, DeleteTopicsResponse};
 
-/// How long a request may take whose client names no sensible time.
+/// Upper bound on the request's timeout when waiting for a change to apply locally.
 const LONGEST_WAIT: Duration = Duration::from_secs(60);
 
-/// How long a look at the cluster waits for a controller that creates what is missing: what else the client sent through the
-/// connection waits behind it, and it will look again.
+/// How long a Metadata request waits for the controller to auto-create topics. It is short because later requests on
+/// the connection wait behind it, and the client retries anyway.
 const ON_DEMAND_MS: i32 = 1_000;
 
-/// Waits until this broker serves what is committed up to `offset`, but no longer than the client does: the topic is
-/// there in any case, so that a late opening of its logs is no error.
+/// Waits until this broker has applied the metadata up to `offset`, at most for the client's timeout. The change is
+/// committed either way, so opening the logs late is not an error.
 async fn served(broker: &Broker, offset: Offset, timeout_ms: i32) {
     let wait = u64::try_from(timeout_ms).map_or(Duration::ZERO, Duration::from_millis).min(LONGEST_WAIT);
     let _ = tokio::time::timeout(wait, broker.metadata.wait_served(offset)).await;
 }
 
-/// Serves CreateTopics. A produce right after the answer finds the partitions open.
+/// Handles CreateTopics. The new partitions accept a Produce request immediately after the response.
 pub async fn create(broker: Arc<Broker>, call: Call, request: CreateTopicsRequest) -> CreateTopicsResponse {
     let names: Vec<String> = request.topics.iter().map(|topic| topic.name.clone()).collect();
     let timeout = request.timeout_ms;
@@ -54,7 +55,7 @@ pub async fn create(broker: Arc<Broker>, call: Call, request: CreateTopicsReques
     }
 }
 
-/// Serves DeleteTopics.
+/// Handles DeleteTopics.
 pub async fn delete(broker: Arc<Broker>, call: Call, request: DeleteTopicsRequest) -> DeleteTopicsResponse {
     let named: Vec<_> = request
         .topics
@@ -85,7 +86,7 @@ pub async fn delete(broker: Arc<Broker>, call: Call, request: DeleteTopicsReques
     }
 }
 
-/// Serves CreatePartitions.
+/// Handles CreatePartitions.
 pub async fn create_partitions(
     broker: Arc<Broker>,
     call: Call,
@@ -109,8 +110,8 @@ pub async fn create_partitions(
     }
 }
 
-/// Creates topics that somebody asked for before anyone made them, internal ones with their own settings. Returns the
-/// errors by name; a topic that another request made meanwhile is none.
+/// Auto-creates topics, using the dedicated configs for internal ones. Returns the errors by topic name. A topic that
+/// another request created concurrently is not an error.
 pub async fn create_on_demand(broker: &Arc<Broker>, call: &Call, names: Vec<String>) -> BTreeMap<String, ErrorCode> {
     let ordinary =
         |name| CreatableTopic { name, num_partitions: -1, replication_factor: -1, ..CreatableTopic::default() };
@@ -132,7 +133,8 @@ pub async fn create_on_demand(broker: &Arc<Broker>, call: &Call, names: Vec<Stri
             let failed = done.answer.topics.into_iter().filter_map(|topic| {
                 let error = ErrorCode::from_code(topic.error_code);
                 let fine = matches!(error, ErrorCode::None | ErrorCode::TopicAlreadyExists);
-                // Clients come again for an unknown topic; what cannot be is said as it is (`AutoTopicCreationManager`).
+                // Report permanent errors unchanged, and all others as the retriable unknown topic error
+                // (`AutoTopicCreationManager`).
                 let told = match error {
                     ErrorCode::InvalidReplicationFactor | ErrorCode::InvalidTopicException => error,
                     _ => ErrorCode::UnknownTopicOrPartition,

@@ -1,4 +1,4 @@
-//! TxnOffsetCommit (28): offsets that count once a transaction is committed.
+//! TxnOffsetCommit (28): offsets that take effect when a transaction commits.
 
 use std::sync::Arc;
 
@@ -16,12 +16,13 @@ use logbus_wire::messages::txn_offset_commit::{
     TxnOffsetCommitRequest, TxnOffsetCommitResponse, TxnOffsetCommitResponsePartition, TxnOffsetCommitResponseTopic,
 };
 
-/// First version that names topics by id, and knows the code of an unknown group.
+/// The first version that identifies topics by id and supports GROUP_ID_NOT_FOUND.
 const BY_ID: i16 = 6;
-/// First version whose producers do not name the group's partition to their coordinator before (KIP-890).
+/// The first version in which the offsets partition is added to the transaction implicitly, without AddOffsetsToTxn
+/// (KIP-890).
 const JOINS: i16 = 5;
 
-/// Serves TxnOffsetCommit. Positions of topics or partitions that do not exist fail alone.
+/// Handles TxnOffsetCommit. An unknown topic or partition fails without affecting the others.
 pub async fn commit(broker: Arc<Broker>, call: Call, request: TxnOffsetCommitRequest) -> TxnOffsetCommitResponse {
     let by_id = call.version >= BY_ID;
     let rights = broker.rights(&call.origin);
@@ -30,7 +31,7 @@ pub async fn commit(broker: Arc<Broker>, call: Call, request: TxnOffsetCommitReq
         .and_then(|()| rights.check(Operation::Read, ResourceType::Group, &request.group_id))
         .err();
     let mut response = TxnOffsetCommitResponse::default();
-    // Which place in the response each position has.
+    // The (topic, partition) index in the response of each offset.
     let (mut offsets, mut places) = (Vec::new(), Vec::new());
     for topic in request.topics {
         let found = if by_id {
@@ -93,7 +94,7 @@ pub async fn commit(broker: Arc<Broker>, call: Call, request: TxnOffsetCommitReq
     };
     for ((topic, partition), code) in places.into_iter().zip(codes) {
         let code = match code {
-            // Clients from before it ask the coordinator again for this one only.
+            // Clients before version 2 retry only on COORDINATOR_NOT_AVAILABLE.
             ErrorCode::CoordinatorLoadInProgress if call.version < 2 => ErrorCode::CoordinatorNotAvailable,
             code => code,
         };
@@ -102,7 +103,7 @@ pub async fn commit(broker: Arc<Broker>, call: Call, request: TxnOffsetCommitReq
     response
 }
 
-/// The transaction as the log of the group's offsets is to know it, once its coordinator has vouched for it.
+/// Verifies the transaction with its coordinator, and returns it in the form that the group's offsets log needs.
 async fn admitted(broker: &Arc<Broker>, version: i16, asker: Asker, group: &str) -> Result<Transaction, ErrorCode> {
     let partition = broker.groups.engine().partition_of(group);
     let Producer { id: producer, epoch } = asker.producer;
@@ -114,7 +115,7 @@ async fn admitted(broker: &Arc<Broker>, version: i16, asker: Asker, group: &str)
         ticket = match told.into_iter().next().unwrap_or(Err(ErrorCode::UnknownServerError)) {
             Ok(ticket) => ticket,
             Err(ErrorCode::ProducerFenced) => return Err(ErrorCode::InvalidProducerEpoch),
-            // Older clients do not try again after these.
+            // Older clients do not retry on these errors.
             Err(ErrorCode::NetworkException) => return Err(ErrorCode::CoordinatorLoadInProgress),
             Err(ErrorCode::TransactionAbortable) if version <= 3 => return Err(ErrorCode::InvalidTxnState),
             Err(code) => return Err(code),

@@ -1,6 +1,5 @@
-//! What producers and operators ask of a transaction coordinator: InitProducerId (22) with a transactional id,
-//! AddPartitionsToTxn (24), AddOffsetsToTxn (25), EndTxn (26), WriteTxnMarkers (27), DescribeTransactions (65),
-//! ListTransactions (66).
+//! The transaction coordinator's APIs: InitProducerId (22) with a transactional id, AddPartitionsToTxn (24),
+//! AddOffsetsToTxn (25), EndTxn (26), WriteTxnMarkers (27), DescribeTransactions (65) and ListTransactions (66).
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -33,19 +32,20 @@ use logbus_wire::messages::write_txn_markers::{
     WriteTxnMarkersResponse,
 };
 
-/// First version of AddPartitionsToTxn that brokers send, for several transactions.
+/// The first version of AddPartitionsToTxn that is sent by brokers and batches several transactions.
 const BATCHED: i16 = 4;
 
 const fn producer(id: i64, epoch: i16) -> Producer {
     Producer { id: ProducerId(id), epoch: ProducerEpoch(epoch) }
 }
 
-/// Older clients do not know the code of a fenced producer.
+/// Returns the error code for a client's version. Before version `first`, PRODUCER_FENCED becomes
+/// INVALID_PRODUCER_EPOCH.
 fn known_to(code: ErrorCode, version: i16, first: i16) -> i16 {
     if code == ErrorCode::ProducerFenced && version < first { ErrorCode::InvalidProducerEpoch } else { code }.code()
 }
 
-/// Serves InitProducerId of a transactional producer.
+/// Handles InitProducerId for a transactional producer.
 pub async fn init(
     broker: &Arc<Broker>,
     version: i16,
@@ -100,7 +100,7 @@ fn named(topics: &[AddPartitionsToTxnTopic]) -> Vec<Partition> {
     topics.iter().flat_map(partitions).collect()
 }
 
-/// Serves AddPartitionsToTxn: of a producer, or of leaders that ask for theirs.
+/// Handles AddPartitionsToTxn from a producer, or from a partition leader on behalf of producers.
 pub async fn add_partitions(
     broker: Arc<Broker>,
     call: Call,
@@ -139,7 +139,7 @@ async fn add_to(
         transaction;
     let (partitions, producer) = (named(&topics), producer(producer_id, producer_epoch));
     let is_internal = |topic: &str| TopicName::new(topic).is_ok_and(|name| name.is_internal());
-    // Brokers ask for the partition of a group's offsets, clients may not.
+    // Brokers may add the partitions of internal topics, such as a group's offsets partition. Clients may not.
     let barred: Vec<&str> = topics
         .iter()
         .map(|topic| topic.name.as_str())
@@ -156,7 +156,7 @@ async fn add_to(
     let codes = if let Err(code) = rights.check(Operation::Write, ResourceType::TransactionalId, &id) {
         vec![code; partitions.len()]
     } else if !partitions.iter().all(|partition| check(partition).is_ok()) {
-        // All join, or none does.
+        // Either all partitions are added or none is.
         partitions.iter().map(|partition| check(partition).err().unwrap_or(ErrorCode::OperationNotAttempted)).collect()
     } else if verify_only {
         broker.transactions.verify(Verify { id, producer, partitions }).await
@@ -177,7 +177,7 @@ async fn add_to(
     AddPartitionsToTxnResult { transactional_id, topic_results }
 }
 
-/// Serves AddOffsetsToTxn: the partition of a group's offsets joins.
+/// Handles AddOffsetsToTxn, which adds a group's offsets partition to the transaction.
 pub async fn add_offsets(broker: Arc<Broker>, call: Call, request: AddOffsetsToTxnRequest) -> AddOffsetsToTxnResponse {
     let rights = broker.rights(&call.origin);
     let barred = rights
@@ -197,7 +197,7 @@ pub async fn add_offsets(broker: Arc<Broker>, call: Call, request: AddOffsetsToT
     AddOffsetsToTxnResponse { error_code: known_to(code, call.version, 2), ..Default::default() }
 }
 
-/// Serves EndTxn.
+/// Handles EndTxn.
 pub async fn end(broker: Arc<Broker>, call: Call, request: EndTxnRequest) -> EndTxnResponse {
     let may_write =
         broker.rights(&call.origin).check(Operation::Write, ResourceType::TransactionalId, &request.transactional_id);
@@ -212,7 +212,7 @@ pub async fn end(broker: Arc<Broker>, call: Call, request: EndTxnRequest) -> End
         unused: None,
     };
     let ended = match broker.transactions.end(end.clone()).await {
-        // This epoch was the last of its id.
+        // The producer epoch is exhausted, so allocate a new producer id.
         Ok(None) => match broker.producer_ids.next(&broker.controller, &broker.metadata).await {
             Ok(id) => broker.transactions.end(End { unused: Some(id), ..end }).await,
             Err(code) => Err(code),
@@ -227,7 +227,7 @@ pub async fn end(broker: Arc<Broker>, call: Call, request: EndTxnRequest) -> End
     }
 }
 
-/// Serves WriteTxnMarkers.
+/// Handles WriteTxnMarkers.
 pub async fn markers(broker: Arc<Broker>, call: Call, request: WriteTxnMarkersRequest) -> WriteTxnMarkersResponse {
     let rights = broker.rights(&call.origin);
     if rights.allow_cluster(Operation::Alter) || rights.grant_cluster(Operation::ClusterAction) {
@@ -254,7 +254,7 @@ fn no_markers(request: WriteTxnMarkersRequest) -> WriteTxnMarkersResponse {
     WriteTxnMarkersResponse { markers: markers.collect() }
 }
 
-/// Serves DescribeTransactions.
+/// Handles DescribeTransactions.
 pub async fn describe(
     broker: Arc<Broker>,
     call: Call,
@@ -304,7 +304,7 @@ fn state_of(transactional_id: String, transaction: &Transaction) -> describe_tra
     }
 }
 
-/// Serves ListTransactions.
+/// Handles ListTransactions.
 pub async fn list(broker: Arc<Broker>, call: Call, request: ListTransactionsRequest) -> ListTransactionsResponse {
     let rights = broker.rights(&call.origin);
     let refuse = |code: ErrorCode| ListTransactionsResponse { error_code: code.code(), ..Default::default() };

@@ -14,7 +14,7 @@ use logbus_wire::messages::describe_user_scram_credentials::{
     DescribeUserScramCredentialsResult,
 };
 
-/// Serves DescribeUserScramCredentials.
+/// Handles DescribeUserScramCredentials.
 pub async fn describe(
     broker: Arc<Broker>,
     _: Call,
@@ -61,7 +61,7 @@ pub async fn describe(
     DescribeUserScramCredentialsResponse { results, ..Default::default() }
 }
 
-/// Serves AlterUserScramCredentials.
+/// Handles AlterUserScramCredentials.
 pub async fn alter(
     broker: Arc<Broker>,
     call: Call,

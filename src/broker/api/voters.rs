@@ -1,4 +1,4 @@
-//! AddRaftVoter (80), RemoveRaftVoter (81) and UpdateRaftVoter (82): decided by the leader of the quorum (KIP-853).
+//! AddRaftVoter (80), RemoveRaftVoter (81) and UpdateRaftVoter (82), which the quorum leader carries out (KIP-853).
 
 use std::sync::Arc;
 
@@ -14,9 +14,10 @@ use logbus_wire::messages::update_raft_voter::{UpdateRaftVoterRequest, UpdateRaf
 
 fn check_cluster(broker: &Broker, asked: Option<&str>) -> Result<(), Refusal> {
     match asked {
-        Some(id) if id != broker.cluster_id => {
-            Err(Refusal::new(ErrorCode::InconsistentClusterId, format!("This is cluster {}.", broker.cluster_id)))
-        }
+        Some(id) if id != broker.cluster_id => Err(Refusal::new(
+            ErrorCode::InconsistentClusterId,
+            format!("The request is for another cluster. This node belongs to cluster {}.", broker.cluster_id),
+        )),
         _ => Ok(()),
     }
 }
@@ -29,7 +30,7 @@ fn endpoints(listeners: impl Iterator<Item = (String, String, u16)>) -> Result<V
     Ok(endpoints)
 }
 
-/// Serves AddRaftVoter. The answer comes once the new voter is committed, whatever `ack_when_committed` says.
+/// Handles AddRaftVoter. Responds once the new voter set is committed, regardless of `ack_when_committed`.
 pub async fn add(broker: Arc<Broker>, _: Call, request: AddRaftVoterRequest) -> AddRaftVoterResponse {
     let refused = |refusal: Refusal| AddRaftVoterResponse {
         error_code: refusal.code.code(),
@@ -56,7 +57,7 @@ pub async fn add(broker: Arc<Broker>, _: Call, request: AddRaftVoterRequest) -> 
     }
 }
 
-/// Serves RemoveRaftVoter.
+/// Handles RemoveRaftVoter.
 pub async fn remove(broker: Arc<Broker>, _: Call, request: RemoveRaftVoterRequest) -> RemoveRaftVoterResponse {
     let refused = |refusal: Refusal| RemoveRaftVoterResponse {
         error_code: refusal.code.code(),
@@ -75,7 +76,7 @@ pub async fn remove(broker: Arc<Broker>, _: Call, request: RemoveRaftVoterReques
     }
 }
 
-/// Serves UpdateRaftVoter: a voter that is reached elsewhere now says so.
+/// Handles UpdateRaftVoter, with which a voter announces new endpoints.
 pub async fn update(broker: Arc<Broker>, _: Call, request: UpdateRaftVoterRequest) -> UpdateRaftVoterResponse {
     let refused = |refusal: Refusal| UpdateRaftVoterResponse {
         error_code: refusal.code.code(),

@@ -1,4 +1,4 @@
-//! Changes of who may do what and how much, and of the cluster's own nodes.
+//! Audit entries for changes to ACLs, credentials, delegation tokens, quotas, features and cluster nodes.
 
 use serde_json::{Map, Value, json};
 
@@ -26,13 +26,13 @@ use logbus_wire::records::metadata::AccessControlEntryRecord;
 
 const TOKEN: &str = ResourceType::DelegationToken.name();
 
-/// A change of an entry is one of the resource that it is about.
+/// Builds the change for an ACL, logged against the resource that the ACL applies to.
 fn of_entry(operation: Operation, entry: AccessControlEntryRecord, error: i16) -> Change {
     let kind = ResourceType::from_code(entry.resource_type).name();
     change(operation, kind, &entry.resource_name, error, json!({ "entry": entry_json(&entry) }))
 }
 
-/// An entry in the words of another message.
+/// Converts an ACL in a request or response to an `AccessControlEntryRecord`.
 macro_rules! entry {
     ($acl:ident, $pattern:ident) => {
         AccessControlEntryRecord {
@@ -92,7 +92,7 @@ impl Changes for CreateDelegationTokenRequest {
     }
 }
 
-/// Requests that name a token by its HMAC, which is a password, so that the line has no name.
+/// Implements auditing for requests that identify a token by its HMAC. The HMAC is a secret, so the entry has no name.
 macro_rules! of_tokens {
     ($($request:ident -> $response:ident: $operation:ident;)*) => {$(
         impl Changes for $request {
@@ -138,7 +138,7 @@ impl Changes for UpdateFeaturesRequest {
     }
 }
 
-/// Requests about one node.
+/// Implements auditing for requests about one node.
 macro_rules! of_nodes {
     ($($request:ident -> $response:ident: $operation:ident $kind:literal $id:ident;)*) => {$(
         impl Changes for $request {

@@ -9,15 +9,15 @@ use logbus_wire::messages::incremental_alter_configs::{
 };
 
 #[test]
-fn whatever_the_controller_is_asked_to_change_has_a_line() {
+fn every_controller_mutation_is_audited() {
     let changes = |key| key != ApiKey::ListPartitionReassignments;
     for api in TABLE.iter().filter(|api| api.decide.is_some() && changes(api.key)) {
-        assert!(api.audit.is_some(), "{} changes something, and the trail does not know what", api.key);
+        assert!(api.audit.is_some(), "{} changes something but is not audited", api.key);
     }
 }
 
 #[test]
-fn settings_are_told_with_their_values_but_for_secrets() {
+fn logs_config_values_but_hides_secrets() {
     let set = |name: &str, value: &str| AlterableConfig {
         name: name.to_owned(),
         config_operation: 0,
@@ -51,7 +51,7 @@ fn settings_are_told_with_their_values_but_for_secrets() {
 }
 
 #[test]
-fn a_topic_is_told_as_it_was_made() {
+fn logs_a_topic_as_it_was_created() {
     let configs = vec![CreatableTopicConfig { name: "retention.ms".to_owned(), value: Some("1000".to_owned()) }];
     let asked = CreatableTopic {
         name: "t".to_owned(),

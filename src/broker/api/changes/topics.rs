@@ -1,4 +1,4 @@
-//! Changes of topics, of settings, of where replicas are, and of groups.
+//! Audit entries for changes to topics, configs, replica placement and groups.
 
 use serde_json::{Map, Value, json};
 
@@ -31,7 +31,7 @@ impl Changes for CreateTopicsRequest {
                 let value = told(Some(ConfigKind::Topic), &config.name, ConfigOp::Set, config.value.as_deref());
                 (config.name.clone(), value)
             });
-            // The answer has what was left to the defaults, if whoever asked may see it.
+            // The response has the values that were left to defaults, if the client is authorized to see them.
             let number = |answered: i64, asked: Option<i64>| if answered > 0 { Some(answered) } else { asked };
             let partitions = number(made.num_partitions.into(), asked.map(|topic| topic.num_partitions.into()));
             let replicas = number(made.replication_factor.into(), asked.map(|topic| topic.replication_factor.into()));
@@ -79,7 +79,7 @@ impl Changes for DeleteRecordsRequest {
     }
 }
 
-/// A change of the settings of one resource.
+/// Builds the change for the configs of one resource.
 fn altered(
     kind: i8,
     name: &str,

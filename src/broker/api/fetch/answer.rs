@@ -1,4 +1,4 @@
-//! What a client gets of what was read: as much as its session has not told it yet, and its quota allows.
+//! Builds the Fetch response, limited by the client's quota and omitting what its session has already received.
 
 use super::{Fetch, Read, Target};
 use crate::api::call::Answer;
@@ -10,7 +10,7 @@ use logbus_state::fetch_session::{FetchMode, Says};
 use logbus_wire::messages::fetch::NodeEndpoint;
 
 impl Fetch {
-    /// The answer, without records for a client that has got more of them than its quota allows.
+    /// Builds the response. A client that has exceeded its quota gets no records.
     pub(super) fn answer(&self, reads: Vec<Read>) -> Answer {
         if self.follower.is_some() {
             return Answer::Exempt(self.written(reads));
@@ -22,8 +22,8 @@ impl Fetch {
         }
     }
 
-    /// An answer without any partition. What there is to tell is told the next time; a session that would begin here does not:
-    /// that is how clients read an empty first answer.
+    /// Builds a response without partitions; the data is sent with the next fetch. A session that this request would
+    /// have opened is closed, because clients assume that after an empty full response.
     fn nothing(&self) -> Response {
         let session_id = match self.mode {
             FetchMode::Full(id) => {
@@ -37,7 +37,7 @@ impl Fetch {
         encoder.finish(Vec::new())
     }
 
-    /// Encodes the answer, leaving out what an incremental session need not repeat.
+    /// Encodes the response, omitting partitions that are unchanged in an incremental session.
     fn written(&self, reads: Vec<Read>) -> Response {
         let version = self.call.version;
         let mut kept: Vec<(&Target, Read)> = Vec::with_capacity(reads.len());

@@ -1,4 +1,4 @@
-//! How a follower's fetch waits that has a session: for the partitions that change, and for no other.
+//! Long polling for a follower's fetch session, which rereads only the partitions that changed.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -13,7 +13,7 @@ use crate::runtime::session_changes::SessionChanges;
 use logbus_model::{Offset, TimestampMs};
 
 impl Fetch {
-    /// Waits until there is enough, or until a high watermark is told that no records carry, or to the end.
+    /// Waits until there is enough data, a new high watermark must be sent without records, or the deadline passes.
     pub(super) async fn wait_for_changes(
         mut self,
         session_changes: Arc<SessionChanges>,
@@ -30,7 +30,7 @@ impl Fetch {
             if self.is_enough(&reads) || Instant::now() >= end {
                 return self.answer(reads);
             }
-            // What a bound holds back may leave as soon as the bound allows.
+            // Wake up as soon as the throttle allows more data.
             let held_back = self.throttle().map_or(0, |mut throttle| throttle.wait_ms(TimestampMs::steady()));
             if held_back == 0 && was_held_back {
                 was_held_back = false;
@@ -44,13 +44,13 @@ impl Fetch {
                 Ok(ms @ 1..) => end.min(Instant::now() + Duration::from_millis(ms)),
                 _ => end,
             };
-            // Whether something changed or the time is over, what changed is looked at.
+            // Reread the changed partitions after both a notification and a timeout.
             let _ = timeout_at(until, session_changes.wait()).await;
             self.read_again(&session_changes.take(), &mut places, &mut reads);
         }
     }
 
-    /// Whether there is a high watermark that the follower does not know.
+    /// Returns whether a high watermark has advanced past the one last sent to the follower.
     fn has_untold(&self, reads: &[Read]) -> bool {
         let is_untold = |(target, read): (&super::Target, &Read)| {
             read.data.error_code == 0 && Offset(read.data.high_watermark) > target.told
@@ -58,7 +58,7 @@ impl Fetch {
         self.targets.iter().zip(reads).any(is_untold)
     }
 
-    /// What the bound on followers leaves beside what was read already.
+    /// Returns the replication throttle's remaining bytes, less what has already been read.
     fn bound_left(&self, reads: &[Read]) -> i64 {
         let throttled = self.targets.iter().zip(reads).filter(|(target, _)| target.throttled);
         let read: usize = throttled.map(|(_, read)| read.bytes()).sum();
@@ -66,7 +66,7 @@ impl Fetch {
         left.saturating_sub(signed(read))
     }
 
-    /// Reads the partitions that changed, within what the others leave of the answer's size.
+    /// Rereads the changed partitions within the space that the others leave in the response.
     fn read_again(
         &mut self,
         changed: &[usize],
@@ -82,7 +82,7 @@ impl Fetch {
         for target in self.authorized_targets(planned) {
             let slot = target.slot;
             let at = places.get(&slot).copied();
-            // What is read anew counts once.
+            // Subtract the previous read, so that the partition is counted once.
             let before = at.map_or(0, |at| reads[at].bytes());
             have -= before;
             if at.is_some_and(|at| self.targets[at].throttled) {

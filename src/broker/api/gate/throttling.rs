@@ -1,5 +1,5 @@
-//! Pauses that quotas ask of clients (KIP-219): a client learns of its pause with the answer, which leaves at once, and is not
-//! read from until the pause is over.
+//! Quota throttling (KIP-219). The response is sent immediately with the throttle time, and the connection is then
+//! muted for that time.
 
 use std::future::{Future, poll_fn};
 use std::pin::Pin;
@@ -17,39 +17,39 @@ use logbus_wire::api::ApiKey;
 use logbus_wire::codec::Reader;
 use logbus_wire::schema::Message;
 
-/// A request that was answered.
+/// A completed request, for quota accounting.
 #[derive(Clone, Copy, Debug)]
 pub struct Worked {
-    /// Its API key.
+    /// The API key.
     pub key: i16,
-    /// Its version.
+    /// The API version.
     pub version: i16,
-    /// How long this broker worked on it.
+    /// The time that this broker spent processing it.
     pub time: Duration,
 }
 
-/// The work that leads to an answer.
+/// A future that produces a reply.
 type Answering = Pin<Box<dyn Future<Output = Answer> + Send>>;
 
 impl Session {
-    /// Whether there is a quota that could hold somebody.
+    /// Returns whether any quota is configured.
     #[inline]
     pub fn has_quotas(&self) -> bool {
         self.service.broker.quotas.hold_anybody()
     }
 
-    /// Counts a request, and gives the pause in milliseconds that follows its answer, which says so from now on. Of several
-    /// quotas the one that asks for the longest pause counts.
+    /// Records a request against the quotas, writes the throttle time into its response, and returns that time in
+    /// milliseconds. If several quotas are exceeded, the longest throttle time applies.
     pub fn pause_after(&self, worked: Worked, answer: &mut Answer) -> u32 {
         let (quotas, origin) = (&self.service.broker.quotas, &self.origin);
         let (response, of_bytes) = match answer {
             Answer::Send(response) => (response, 0),
             Answer::Held(Some(response), ms) => (response, *ms),
-            // With acks=0 only bytes count, as in Kafka.
+            // With acks=0 only the byte-rate quota applies, as in Kafka.
             Answer::Held(None, ms) => return *ms,
             Answer::Exempt(_) | Answer::Nothing | Answer::Close(_) | Answer::Last(_) => return 0,
         };
-        // Nobody is known by a name that a quota could have before he has logged in.
+        // Quotas do not apply before authentication, because the principal is not known yet.
         let api = table::find(origin.face, worked.key).filter(|api| api.quota != Quota::Exempt);
         let Some(api) = api.filter(|_| self.most_bytes().is_none()) else { return 0 };
         let of_time = quotas.worked(origin, worked.time);
@@ -64,7 +64,7 @@ impl Session {
         pause
     }
 
-    /// Counts work for which no answer waits: the next one tells of it.
+    /// Records processing time that belongs to no response. Any throttling is reported with the next one.
     #[inline]
     pub fn count(&self, time: Duration) {
         let quotas = &self.service.broker.quotas;
@@ -73,7 +73,7 @@ impl Session {
         }
     }
 
-    /// Counts the work that an answer takes while it comes about, if there is a quota of time.
+    /// Wraps a pending reply so that the time spent polling it counts against the request quota, if there is one.
     pub fn counted(&self, mut answering: Answering) -> Answering {
         if !self.service.broker.quotas.hold(Resource::Request) {
             return answering;
@@ -88,19 +88,19 @@ impl Session {
     }
 }
 
-/// Where an answer's body begins: behind length, correlation id and perhaps an empty tag section.
+/// Returns the offset of a response body, after the length, the correlation id and any empty tagged field section.
 const fn body_at(key: ApiKey, version: i16) -> usize {
     8 + key.response_header_version(version) as usize
 }
 
-/// The pause that an answer tells of in the first place.
+/// Reads the throttle time from the first field of an encoded response.
 fn told(response: &Response, key: ApiKey, version: i16) -> u32 {
     let Some(Chunk::Bytes(head)) = response.chunks.first() else { return 0 };
     let field = head.get(body_at(key, version)..).and_then(<[u8]>::first_chunk);
     field.map_or(0, |ms| u32::try_from(i32::from_be_bytes(*ms)).unwrap_or(0))
 }
 
-/// Tells of a pause in an answer that was written without one.
+/// Sets the throttle time in an encoded response.
 fn tell(response: &mut Response, api: &Api, version: i16, ms: u32) {
     let ms = i32::try_from(ms).unwrap_or(i32::MAX);
     match api.throttle_field {
@@ -110,7 +110,7 @@ fn tell(response: &mut Response, api: &Api, version: i16, ms: u32) {
     }
 }
 
-/// Puts a number into the bytes of an answer. What it shares with other answers is copied.
+/// Overwrites an `i32` in an encoded response. A chunk that is shared with other responses is copied first.
 fn overwrite(response: &mut Response, mut at: usize, number: i32) {
     for chunk in &mut response.chunks {
         let len = chunk.len();
@@ -129,7 +129,7 @@ fn overwrite(response: &mut Response, mut at: usize, number: i32) {
     }
 }
 
-/// Reads an answer and writes it again with a change. Few answers need it, and none of them is large.
+/// Decodes, modifies and re-encodes a response. Only a few small responses need this.
 pub(in crate::api) fn rewrite<M: Message>(
     response: &mut Response,
     key: ApiKey,
@@ -143,7 +143,7 @@ pub(in crate::api) fn rewrite<M: Message>(
     }
     let whole: Bytes = whole.freeze();
     let Some(correlation_id) = whole.get(4..).and_then(<[u8]>::first_chunk) else { return };
-    // The refusal of a version that is not known is in another one.
+    // Decoding fails for an unsupported-version error, which is encoded in a different version.
     if let Ok(mut message) = M::read(&mut Reader::new(whole.slice(body_at(key, version)..)), version) {
         change(&mut message);
         response.chunks = Response::encode(&message, key, version, i32::from_be_bytes(*correlation_id)).chunks;
@@ -163,12 +163,14 @@ mod tests {
         TABLE.iter().find(|api| api.key == key && api.quota != Quota::Exempt).unwrap()
     }
 
-    /// Tells of a pause in an empty answer of each version, and looks whether a client reads it.
+    /// Sets a throttle time in an empty response of each version, and checks that it decodes correctly.
     fn check<M: Message>(key: ApiKey) {
         for version in M::VERSIONS {
             let mut response = Response::encode(&M::default(), key, version, 7);
             tell(&mut response, row(key), version, 1_234);
-            let [Chunk::Bytes(written)] = response.chunks.as_slice() else { panic!("{key} is bytes") };
+            let [Chunk::Bytes(written)] = response.chunks.as_slice() else {
+                panic!("{key} must be a single byte chunk")
+            };
             let read = M::read(&mut Reader::new(written.slice(body_at(key, version)..)), version).unwrap();
             let mut expected = M::default().to_json(version);
             if let Some(field) = expected.get_mut("throttleTimeMs") {
@@ -185,7 +187,7 @@ mod tests {
     }
 
     #[test]
-    fn every_answer_that_a_quota_counts_tells_of_the_pause_in_every_version() {
+    fn sets_throttle_time_in_every_version_of_every_throttled_api() {
         let answers = answers! {
             Produce produce ProduceResponse;
             Fetch fetch FetchResponse;
@@ -248,15 +250,17 @@ mod tests {
         answers.iter().for_each(|(key, check)| check(*key));
         let counted = TABLE.iter().filter(|api| api.quota != Quota::Exempt).map(|api| api.key);
         let checked: BTreeSet<ApiKey> = answers.iter().map(|(key, _)| *key).collect();
-        assert_eq!(counted.collect::<BTreeSet<_>>(), checked, "a row of the table is not looked at here, or is gone");
+        assert_eq!(counted.collect::<BTreeSet<_>>(), checked, "this test and the API table list different APIs");
     }
 
     #[test]
-    fn an_answer_that_shares_its_body_with_others_gets_its_own() {
+    fn copies_a_shared_body_before_modifying_it() {
         let body = Bytes::from_static(&[0, 0, 0, 0, 9]);
         let mut response = Response::of_body(body.clone(), ApiKey::Metadata, 12, 7);
         tell(&mut response, row(ApiKey::Metadata), 12, 5);
-        let [_, Chunk::Bytes(told)] = response.chunks.as_slice() else { panic!("head and body") };
+        let [_, Chunk::Bytes(told)] = response.chunks.as_slice() else {
+            panic!("expected a header chunk and a body chunk")
+        };
         assert_eq!((&**told, &*body), (&[0, 0, 0, 5, 9][..], &[0, 0, 0, 0, 9][..]));
     }
 }

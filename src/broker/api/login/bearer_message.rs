@@ -1,19 +1,20 @@
-//! The message with which a client shows a token (RFC 7628, 3.1), as `OAuthBearerClientInitialResponse` reads it.
+//! The initial client response of OAUTHBEARER (RFC 7628, section 3.1), parsed as `OAuthBearerClientInitialResponse`
+//! does.
 
-/// What is in it. Extensions are checked for their form, and nobody asks for them.
+/// The parsed message. Extensions are checked for syntax and otherwise ignored.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) struct BearerMessage {
     pub(super) token: String,
-    /// Whom the client wants to be, if it says so.
+    /// The requested authorization id, or empty.
     pub(super) authorization_id: String,
 }
 
 const SEPARATOR: char = '\u{1}';
 
 impl BearerMessage {
-    /// Reads it, or says what is wrong.
+    /// Parses the message, or returns the reason why it is invalid.
     pub(super) fn read(message: &[u8]) -> Result<BearerMessage, &'static str> {
-        let malformed = "its message is malformed";
+        let malformed = "the OAUTHBEARER message is malformed";
         let text = std::str::from_utf8(message).ok().and_then(|text| text.strip_prefix("n,")).ok_or(malformed)?;
         let (authorization_id, text) = match text.strip_prefix("a=") {
             Some(text) => text.split_once(',').filter(|(id, _)| is_name(id)).ok_or(malformed)?,
@@ -29,10 +30,11 @@ impl BearerMessage {
                 }
             }
         }
-        let (scheme, token) = authorization.and_then(|text| text.split_once(' ')).ok_or("it shows no token")?;
+        let (scheme, token) =
+            authorization.and_then(|text| text.split_once(' ')).ok_or("the OAUTHBEARER message has no token")?;
         let token = token.trim_start_matches(' ');
         if !scheme.eq_ignore_ascii_case("bearer") || !is_token(token) {
-            return Err("it shows something else than a bearer token");
+            return Err("the OAUTHBEARER message has no valid bearer token");
         }
         Ok(BearerMessage { token: token.to_owned(), authorization_id: authorization_id.to_owned() })
     }
@@ -58,7 +60,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_token_is_found_among_extensions() {
+    fn finds_the_token_among_extensions() {
         let read = |text: &str| BearerMessage::read(text.as_bytes());
         let found = read("n,,\x01auth=Bearer a.b-c_d.\x01\x01").unwrap();
         assert_eq!(found, BearerMessage { token: "a.b-c_d.".to_owned(), authorization_id: String::new() });
@@ -67,7 +69,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_such_message_is_refused() {
+    fn rejects_malformed_messages() {
         for bad in [
             "",
             "n,,",

@@ -1,4 +1,4 @@
-//! The messages of a mechanism, from the first to somebody's name or a no.
+//! The SASL exchange of each mechanism, from the first client message to success or failure.
 
 use super::bearer_message::BearerMessage;
 use crate::runtime::broker::Broker;
@@ -7,51 +7,51 @@ use logbus_credentials::{ClientFirst, ScramCredential, ScramServer};
 use logbus_model::{ScramMechanism, TimestampMs};
 use logbus_wire::records::metadata::UserScramCredentialRecord;
 
-/// The longest first message of SCRAM: a name and a nonce, of which the exchange keeps some copies.
+/// Maximum size of the SCRAM client-first message, whose name and nonce the exchange keeps several copies of.
 const MOST_OF_SCRAM: usize = 8 * 1024;
 
-/// How far it is.
+/// The state of an exchange.
 pub(super) enum Exchange {
-    /// Nothing was said yet.
+    /// Waiting for the first client message.
     Begun,
-    /// The client has to prove that it knows the password.
+    /// Waiting for the SCRAM client proof.
     Scram(Box<ScramServer>, Claim),
-    /// The client was told that its token is refused, and has to acknowledge that (RFC 7628, 3.2.3).
+    /// The token was rejected, and the client must acknowledge the error (RFC 7628, section 3.2.3).
     Refused(BearerRefusal),
 }
 
-/// Whom a client of SCRAM claims to be.
+/// The identity that a SCRAM client claims.
 pub(super) struct Claim {
-    /// The user or token; none when there is none of that name.
+    /// The user or token owner, or `None` if the name is unknown.
     proof: Option<Proof>,
 }
 
-/// Who somebody is.
+/// An identity that the exchange establishes.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Proof {
     pub(super) user: String,
-    /// Whether a delegation token proved it.
+    /// Whether the client used a delegation token.
     pub(super) is_token: bool,
-    /// When that ends.
+    /// Expiry time of the credential.
     pub(super) ends: Option<TimestampMs>,
 }
 
-/// What follows a message.
+/// The result of processing a client message.
 pub(super) enum Step {
-    /// This is to be answered.
+    /// A challenge that the client must respond to.
     Ask(Vec<u8>),
-    /// Somebody is in; this is the last word.
+    /// Authentication succeeded, with the final server message.
     Proved(Proof, Vec<u8>),
 }
 
-/// A no.
+/// An authentication failure.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Refusal {
-    /// What the client is told; by default that its credentials are invalid.
+    /// The error message for the client. By default it reports invalid credentials.
     pub(super) told: Option<String>,
-    /// The user it wanted to be, if there is one.
+    /// The user that the client claimed to be, if that user exists.
     pub(super) user: Option<String>,
-    /// What is wrong, for the log.
+    /// The reason, for the log.
     pub(super) why: String,
 }
 
@@ -62,7 +62,7 @@ impl Refusal {
 }
 
 impl Exchange {
-    /// Takes a message of the client.
+    /// Processes one client message.
     pub(super) fn step(&mut self, mechanism: &Mechanism, broker: &Broker, message: &[u8]) -> Result<Step, Refusal> {
         match (&*self, &mechanism.way) {
             (Exchange::Scram(server, claim), _) => {
@@ -70,7 +70,7 @@ impl Exchange {
                 match (server.check(message), &claim.proof) {
                     (Ok(last), Some(proof)) => Ok(Step::Proved(proof.clone(), last)),
                     (Err(why), Some(_)) => Err(Refusal { user, ..Refusal::new(why) }),
-                    (_, None) => Err(Refusal::new("there is no such user")),
+                    (_, None) => Err(Refusal::new("unknown user")),
                 }
             }
             (Exchange::Refused(refusal), _) if message == [1] => {
@@ -101,14 +101,18 @@ impl Exchange {
     }
 }
 
-/// Answers the first message of SCRAM. Somebody whom there is not is asked for his password like anybody else.
+/// Handles the SCRAM client-first message. An unknown user gets a challenge like any other, so that names cannot be
+/// probed.
 fn begin_scram(broker: &Broker, mechanism: ScramMechanism, message: &[u8]) -> Result<(ScramServer, Claim), Refusal> {
     let message = Some(message).filter(|message| message.len() <= MOST_OF_SCRAM);
     let client = message.and_then(ClientFirst::read);
-    let client = client.ok_or_else(|| Refusal::new("its first message is malformed"))?;
+    let client = client.ok_or_else(|| Refusal::new("the SCRAM client-first message is malformed"))?;
     if !client.authorization_id.is_empty() && client.authorization_id != client.name {
         let told = "Authentication failed: Client requested an authorization id that is different from username";
-        return Err(Refusal { told: Some(told.to_owned()), ..Refusal::new("it wants to be somebody else") });
+        return Err(Refusal {
+            told: Some(told.to_owned()),
+            ..Refusal::new("the authorization id differs from the user name")
+        });
     }
     let found =
         if client.is_token { token(broker, mechanism, &client.name) } else { user(broker, mechanism, &client.name) };
@@ -117,7 +121,12 @@ fn begin_scram(broker: &Broker, mechanism: ScramMechanism, message: &[u8]) -> Re
         Found::MadeUp(credential) => (credential, Claim { proof: None }),
     };
     let server = ScramServer::new(mechanism, &client, credential);
-    Ok((server.ok_or_else(|| Refusal::new("the system gives no random bytes, which SCRAM needs"))?, claim))
+    Ok((
+        server.ok_or_else(|| {
+            Refusal::new("cannot generate a SCRAM nonce: the system's random number generator failed")
+        })?,
+        claim,
+    ))
 }
 
 enum Found {
@@ -131,8 +140,8 @@ fn user(broker: &Broker, mechanism: ScramMechanism, name: &str) -> Found {
     find(credentials, name, |like| broker.logins.made_up(&broker.cluster_id, mechanism, name, like))
 }
 
-/// Finds a user's credential. All are looked at, one is copied and one is made up whoever is asked for, so that the time does
-/// not tell who is there.
+/// Finds a user's credential. For any name it scans all credentials, copies one and generates a fake one, so that
+/// timing does not reveal which users exist.
 fn find<'a>(
     credentials: impl Iterator<Item = &'a UserScramCredentialRecord>,
     name: &str,
@@ -158,11 +167,11 @@ fn find<'a>(
     }
 }
 
-/// The credential of a delegation token, which stands for its owner until it expires.
+/// Finds the credential of a delegation token, which authenticates as its owner until it expires.
 fn token(broker: &Broker, mechanism: ScramMechanism, id: &str) -> Found {
     let (image, now) = (broker.metadata.image(), TimestampMs::now().0);
     let token = image.delegation_tokens().find(|token| token.token_id == id);
-    // Kafka takes one that has expired until it is swept away, and ends the connection with the next request.
+    // Kafka accepts an expired token until it is removed, and then closes the connection on the next request.
     let token = token.filter(|token| token.expiration_timestamp > now && token.max_timestamp > now);
     let found = token.and_then(|token| {
         let user = token.owner.split_once(':').map_or(token.owner.as_str(), |(_, name)| name);
@@ -175,7 +184,8 @@ fn token(broker: &Broker, mechanism: ScramMechanism, id: &str) -> Found {
     }
 }
 
-/// Judges a token, once its message makes sense.
+/// Validates an OAUTHBEARER message and its token. The outer error is for a bad message, and the inner one for a
+/// rejected token.
 fn judge(rules: &BearerRules, message: &[u8]) -> Result<Result<Proof, BearerRefusal>, Refusal> {
     let message = BearerMessage::read(message).map_err(Refusal::new)?;
     let bearer = match rules.judge(&message.token, TimestampMs::now()) {
@@ -189,7 +199,10 @@ fn judge(rules: &BearerRules, message: &[u8]) -> Result<Result<Proof, BearerRefu
              principal name ({})",
             bearer.name
         );
-        return Err(Refusal { told: Some(told), ..Refusal::new("it wants to be somebody else than its token says") });
+        return Err(Refusal {
+            told: Some(told),
+            ..Refusal::new("the authorization id differs from the token's principal")
+        });
     }
     Ok(Ok(Proof { user: bearer.name, is_token: false, ends: Some(bearer.ends) }))
 }
@@ -199,7 +212,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_user_costs_the_same_work_as_a_name_that_nobody_has() {
+    fn known_and_unknown_users_cost_the_same_work() {
         let record = |name: &str, salt: &'static [u8]| UserScramCredentialRecord {
             name: name.to_owned(),
             salt: salt.into(),

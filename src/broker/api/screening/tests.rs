@@ -9,8 +9,9 @@ use logbus_wire::messages::incremental_alter_configs::{AlterConfigsResource, Inc
 const MINE: Uuid = Uuid(1000);
 const VISIBLE: Uuid = Uuid(1001);
 
-/// Screens a request of a user who may do everything to `mine` and `mine-new`, and describe `visible` and `visible-new`. The
-/// image does not have the two new topics yet. Returns what is left for the controller, and the response to the rest.
+/// Screens a request from a user with all operations on `mine` and `mine-new`, and Describe on `visible` and
+/// `visible-new`. The image does not have the two new topics yet. Returns the part for the controller, and the response
+/// to the rest.
 fn screened<R: Screened>(mut request: R) -> (R, R::Response) {
     let acls = [
         ("mine", Operation::All),

@@ -11,7 +11,7 @@ use logbus_model::acl::{Operation, ResourceType};
 use logbus_wire::api::ApiKey;
 use logbus_wire::codec::Reader;
 
-/// An API as this node serves it.
+/// The definition of a supported API.
 pub struct Api {
     /// The API key, which also gives the supported versions.
     pub key: ApiKey,
@@ -25,7 +25,7 @@ pub struct Api {
     pub(in crate::api) throttle_field: ThrottleField,
     /// Captures a request for the audit log; `None` if its effects are not audited.
     pub(in crate::api) audit: Option<Capture>,
-    /// Decides a request that another broker forwarded; `None` if the API is not forwarded.
+    /// Handles a request that a broker forwarded; `None` if the API is not forwarded.
     pub(in crate::api) decide: Option<Decide>,
     pub(in crate::api) serve: fn(&mut Service, Call, Reader) -> Dispatched,
 }
@@ -39,12 +39,12 @@ impl Api {
         }
     }
 
-    /// Returns whether a principal with these ACLs has the [`Api::gate_right`].
+    /// Returns whether a principal with these ACLs is authorized for the [`Api::required_cluster_operation`].
     pub fn lets_in(&self, rights: &Rights) -> bool {
         self.cluster_denial(rights).is_none()
     }
 
-    /// Returns the function that refuses a request if its principal lacks the [`Api::gate_right`].
+    /// Returns the function that rejects a request if its principal is not authorized for the [`Api::required_cluster_operation`].
     pub(in crate::api) fn cluster_denial(&self, rights: &Rights) -> Option<Refuse> {
         match self.authorization {
             Authorization::Cluster(operation, refuse) => (!rights.grant_cluster(operation)).then_some(refuse),
@@ -53,7 +53,7 @@ impl Api {
     }
 }
 
-/// Where an API is authorized, and how a request is refused.
+/// Where an API is authorized, and how a request is rejected.
 #[derive(Clone, Copy)]
 pub(in crate::api) enum Authorization {
     /// Every client may use it.
@@ -62,26 +62,26 @@ pub(in crate::api) enum Authorization {
     Cluster(Operation, Refuse),
     /// The handler authorizes each resource of the request.
     InHandler,
-    /// As `InHandler`, but a client that authenticated with a delegation token is refused.
+    /// Like `InHandler`, but a client that authenticated with a delegation token is rejected.
     Token(Refuse),
 }
 
 /// The quota that a request counts against.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Quota {
-    /// None: a delay would harm the cluster more than its client.
+    /// No quota, because a delay would harm the cluster more than the client.
     Exempt,
-    /// The time it takes (`request_percentage`).
+    /// Request time (`request_percentage`).
     Time,
-    /// The bytes it brings (`producer_byte_rate`), and its time.
+    /// Produced bytes (`producer_byte_rate`) and request time.
     Produced,
-    /// The bytes it takes away (`consumer_byte_rate`), and its time.
+    /// Fetched bytes (`consumer_byte_rate`) and request time.
     Fetched,
-    /// The changes it asks for (`controller_mutation_rate`), and its time.
+    /// Controller mutations (`controller_mutation_rate`) and request time.
     Mutations,
 }
 
-/// Where a response has its `throttle_time_ms`.
+/// The position of `throttle_time_ms` in a response.
 #[derive(Clone, Copy)]
 pub(in crate::api) enum ThrottleField {
     /// It is the first field from version `since` on, and is overwritten in place.
@@ -96,15 +96,15 @@ pub(in crate::api) enum ThrottleField {
 ///
 /// | column | value | meaning |
 /// |---|---|---|
-/// | `acls` | `gate[Operation Cluster]` | checked before the handler runs; the request must be `Refusable` |
+/// | `acls` | `pipeline[Operation Cluster]` | checked before the handler runs; the request must be `Refusable` |
 /// | | `handler[…]` | the handler checks these; a forwarded request must be `Screened` |
 /// | | `token[…]` | as `handler`; the request must be a `TokenRequest` |
 /// | | `open[]` | no authorization |
 /// | `quota` | a [`Quota`] | unless `Exempt`, followed by the [`ThrottleField`]: `first(VERSION)`, `later` or `absent` |
-/// | `audit` | `changes` | logs what the request changed; it must implement `Changes` and be served by `later` |
+/// | `audit` | `changes` | logs what the request changed; it must implement `Audited` and be served by `later` |
 /// | | `created_topics` | logs the topics that the request auto-created |
 /// | | `none` | logs only authorization results |
-/// | `route` | `controller` | the active controller decides; the request must be `Forwarded` |
+/// | `route` | `controller` | the active controller handles it; the request must be `Forwarded` |
 /// | | `local` | is never accepted in an Envelope |
 /// | `serve` | `later HANDLER` | an async function from the decoded request to its response |
 /// | | `direct HANDLER` | a function that decodes and encodes by itself |
@@ -130,7 +130,7 @@ macro_rules! apis {
     };
 
     (@acls open [] $request:ty) => { Authorization::Open };
-    (@acls gate [$right:ident Cluster] $request:ty) => {
+    (@acls pipeline [$right:ident Cluster] $request:ty) => {
         Authorization::Cluster(Operation::$right, refusals::cluster_authorization_failed::<$request>)
     };
     (@acls handler [$($right:ident $on:ident),+] $request:ty) => { Authorization::InHandler };
@@ -142,7 +142,7 @@ macro_rules! apis {
     (@quota $quota:ident [later] $request:ty) => {
         ThrottleField::Later(|response, version, ms| {
             let set = |message: &mut <$request as Request>::Response| message.throttle_time_ms = ms;
-            gate::rewrite(response, <$request as Request>::KEY, version, set);
+            rewrite(response, <$request as Request>::KEY, version, set);
         })
     };
 
@@ -153,7 +153,7 @@ macro_rules! apis {
     };
 
     (@route local $check:ident $request:ty) => { None };
-    (@route controller gate $request:ty) => { Some(envelopes::decide_whole::<$request>) };
+    (@route controller pipeline $request:ty) => { Some(envelopes::decide_whole::<$request>) };
     (@route controller $check:ident $request:ty) => { Some(envelopes::decide_screened::<$request>) };
 
     (@serve direct $handler:expr, $request:ty) => { $handler };
