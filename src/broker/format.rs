@@ -1,4 +1,4 @@
-//! The first format of a node's directories.
+//! Initial formatting of a node's storage directories.
 
 use std::collections::BTreeSet;
 
@@ -12,16 +12,16 @@ use logbus_log::storage::{FormatError, FormatRequest, format_storage};
 use logbus_model::{TimestampMs, Uuid};
 use logbus_state::metadata::{LATEST_METADATA_VERSION, bootstrap_records, record_version};
 
-/// The first records of a new cluster's metadata log: the levels of its features.
+/// Returns the bootstrap records of a new cluster's metadata log, which set its feature levels.
 pub fn bootstrap_values() -> Vec<Bytes> {
     bootstrap_records().iter().map(|record| record.to_value(record_version(record, LATEST_METADATA_VERSION))).collect()
 }
 
-/// Formats directories that nobody formatted, for a lone node that is its own quorum. Directories that are formatted
-/// stay as they are; new ones beside them join their cluster.
+/// Formats the unformatted directories of a standalone node, which is the only voter of its quorum. Formatted
+/// directories are left unchanged, and new ones get their cluster id.
 ///
 /// # Errors
-/// When a directory cannot be read or written, or belongs to another node.
+/// Fails if a directory cannot be read or written, or belongs to another node.
 pub fn format_if_new(config: &BrokerConfig) -> Result<(), FormatError> {
     let (log_dirs, metadata_dir) = (config.log_dirs(), config.metadata_log_dir());
     let all: BTreeSet<_> = log_dirs.iter().chain([&metadata_dir]).collect();
@@ -42,7 +42,7 @@ pub fn format_if_new(config: &BrokerConfig) -> Result<(), FormatError> {
         now: TimestampMs::now(),
     };
     for (dir, _) in format_storage(&request, &mut Uuid::random)?.formatted {
-        info!(dir = %dir.display(), cluster_id, "directory formatted");
+        info!(dir = %dir.display(), cluster_id, "formatted storage directory");
     }
     Ok(())
 }

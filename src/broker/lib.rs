@@ -1,12 +1,12 @@
-//! The broker: pure machines (`state`), their tasks and files (`runtime`), one file an API family (`api`), sockets
-//! (`net`). Each imports only those before it.
+//! The broker, in four layers: pure state machines (`state`), their tasks and files (`runtime`), request handlers with
+//! one file per API family (`api`), and sockets (`net`). Each layer imports only the layers before it.
 
 pub mod api;
 pub mod format;
 pub mod net;
-#[cfg(test)]
-mod tests;
 pub mod runtime;
 pub mod server;
+#[cfg(test)]
+mod tests;
 
 pub use runtime::broker::Broker;

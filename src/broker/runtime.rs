@@ -1,5 +1,5 @@
-//! The machines' tasks, timers and files: partitions with their logs, the replicas of this broker, the controller and
-//! the coordinators at work. Thin: what to do is decided in `state`.
+//! Tasks, timers and file I/O that drive the state machines: partitions and their logs, this broker's replicas, the
+//! controller and the coordinators. This layer is thin; the decisions are made in `state`.
 
 pub mod access;
 pub mod audit;

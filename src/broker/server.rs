@@ -1,4 +1,4 @@
-//! A broker from start to stop: directories, metadata quorum, partitions, listeners, and back.
+//! Broker startup and shutdown: log directories, the metadata quorum, partitions and listeners.
 
 mod authorizer;
 mod certificates;
@@ -62,39 +62,39 @@ use logbus_model::{OFFSETS_TOPIC, TRANSACTIONS_TOPIC, TimestampMs, Uuid, address
 use logbus_state::fetch_session::{FetchSessions, look_at_all_ms};
 use logbus_state::metadata::{MetadataChanges, MetadataImage, MetadataUpdate};
 
-/// How long a stop may take before the broker goes without its leaderships moved.
+/// How long controlled shutdown may take before the broker stops without having moved its leaderships.
 const CONTROLLED_SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(10);
-/// Idle time after which a fetch session may make place for another (`FetchSession.scala`).
+/// Idle time after which a fetch session may be evicted for a new one (`FetchSession.scala`).
 const FETCH_SESSION_EVICTION_MS: i64 = 120_000;
 
-/// Why a broker did not start.
+/// The reason that a broker failed to start.
 #[derive(Debug, thiserror::Error)]
 pub enum StartError {
-    /// The directories.
+    /// A log directory is unusable.
     #[error(transparent)]
     LogDirs(#[from] LogDirError),
-    /// The metadata quorum.
+    /// The metadata quorum failed to start.
     #[error(transparent)]
     Quorum(#[from] QuorumError),
-    /// A listener's address.
+    /// A listener cannot bind to its address.
     #[error("cannot listen on {address}: {source}; is another broker running there?")]
     Bind {
         /// The address.
         address: String,
-        /// What the operating system said.
+        /// The operating system's error.
         #[source]
         source: io::Error,
     },
     /// The metadata directory has no cluster id.
     #[error("{} is not formatted: run `logbus storage format --config FILE --cluster-id $(logbus storage random-uuid)`", .0.display())]
     NotFormatted(PathBuf),
-    /// The setting asks for what this version does not have.
+    /// The config is invalid or needs a feature that this version does not support.
     #[error("{0}")]
     Unsupported(String),
-    /// What a listener, or a connection to another node, is to be secured with cannot be used.
+    /// The security config of a listener, or of connections to other nodes, is unusable.
     #[error("{0}")]
     Security(String),
-    /// Anything else of the operating system.
+    /// Any other operating system error.
     #[error("cannot start: {0}")]
     Io(#[from] io::Error),
 }
@@ -120,10 +120,10 @@ impl std::fmt::Debug for Server {
 }
 
 impl Server {
-    /// Starts a broker on formatted directories and returns once it serves.
+    /// Starts a broker on formatted directories, and returns once it is serving requests.
     ///
     /// # Errors
-    /// When a directory, the quorum or a listener cannot be had.
+    /// Fails if a directory, the quorum or a listener is unavailable.
     pub async fn start(config: BrokerConfig) -> Result<Server, StartError> {
         let config = Arc::new(config);
         leave_files_to_connections();
@@ -133,7 +133,7 @@ impl Server {
             .ok_or_else(|| StartError::NotFormatted(metadata_dir.clone()))?;
         refuse_tiered_topics(&config).map_err(StartError::Unsupported)?;
         let dirs = LogDirs::open(&config.log_dirs(), &metadata_dir, config.node_id(), &meta.cluster_id)?;
-        // It may lie apart from the others.
+        // The metadata directory may be separate from the log directories.
         logbus_log::files::make_room_to_start(&metadata_dir);
         refuse_unserved(&config)?;
         for warning in config.security_warnings() {
@@ -232,14 +232,14 @@ impl Server {
             broker.replicas.page_cache().cloned(),
         ));
         tokio::spawn(follow_connection_limits(Arc::clone(&broker), Arc::clone(&context)));
-        // What was set while the broker ran goes before the file from the first connection on.
+        // Apply dynamic TLS configs before the first connection, because they override the properties file.
         certificates.look(&with_dynamic(&config, &broker.metadata.peek(), broker.id), false);
         broker.peers.show(certificates.all());
         let listeners_tls = certificates.all();
         tokio::spawn(certificates.follow(Arc::clone(&broker)));
         let kernel_tls = if config.ssl_ktls_enable() && !listeners_tls.is_empty() { KernelTls::probe() } else { None };
         if kernel_tls.is_some() {
-            info!("the kernel encrypts what goes out over TLS 1.3");
+            info!("using kernel TLS (kTLS) for outgoing TLS 1.3 data");
         }
         let listen = |sockets: Bound| {
             let serve = |(name, socket): (String, _)| {
@@ -254,7 +254,7 @@ impl Server {
         } else {
             registration.iter().flat_map(|own| &own.end_points).map(|e| address(&e.host, e.port)).collect()
         };
-        // Other voters and brokers need this node's controller before it can be ready itself.
+        // Start the controller listeners first. Other voters and brokers need them before this node can become ready.
         let mut listeners = control_plane.enter(|| listen(controller_sockets));
         if let Some(own) = registration {
             tokio::spawn(controller.clone().keep_vote(own_vote(&config, &settings, &own)));
@@ -305,41 +305,44 @@ impl Server {
         })
     }
 
-    /// The broker behind the sockets.
+    /// Returns the broker's shared state.
     pub const fn broker(&self) -> &Arc<Broker> {
         &self.broker
     }
 
-    /// Name and address of each listener of the controller, if the node has that role.
+    /// Returns the name and address of each controller listener, if the node has that role.
     pub fn controller_addresses(&self) -> &[(String, SocketAddr)] {
         &self.controller_addresses
     }
 
-    /// Name and address of each listener of the broker, with the port it got; none if the node is a controller alone.
+    /// Returns the name and bound address of each broker listener. Empty on a dedicated controller.
     pub fn addresses(&self) -> &[(String, SocketAddr)] {
         &self.addresses
     }
 
-    /// `host:port` of each listener as others are told to reach it: the broker's, or those of a controller alone.
+    /// Returns the advertised `host:port` of each broker listener, or of each controller listener on a dedicated
+    /// controller.
     pub fn advertised(&self) -> &[String] {
         &self.advertised
     }
 
-    /// Resolves with the reason when the broker cannot go on.
+    /// Resolves with the reason when the broker has failed permanently.
     pub async fn failed(&self) -> String {
         self.quorum.failed().await
     }
 
-    /// Controlled shutdown: leaderships move, clients are let go, logs are closed in order and marked clean.
+    /// Performs a controlled shutdown: moves leadership away, closes client connections, then closes the logs and marks
+    /// the shutdown as clean.
     pub async fn stop(mut self) {
         info!("stopping");
         if let Some(lifecycle) = &self.lifecycle
             && self.broker.config.controlled_shutdown_enable()
             && tokio::time::timeout(CONTROLLED_SHUTDOWN_TIMEOUT, lifecycle.leave()).await.is_err()
         {
-            info!("the controller did not let this broker go in time; stopping all the same");
+            info!("controlled shutdown timed out; shutting down anyway");
         }
-        // Whoever takes over tells this node so, through a listener.
+        // Transfer quorum leadership while the listeners are open, because the new leader announces itself through
+        // them.
         self.quorum.hand_over().await;
         let _ = self.stop.send(true);
         for listener in self.listeners.drain(..) {
@@ -370,7 +373,7 @@ fn between(old: &MetadataImage, new: MetadataImage) -> MetadataUpdate {
     MetadataUpdate { old: Arc::new(old.clone()), new: Arc::new(new), changes }
 }
 
-/// Opens what the image of the start names, then follows every update on a thread of its own: opening logs is disk work.
+/// Applies the initial image and then every metadata update, on a dedicated thread because opening logs does disk I/O.
 fn follow_metadata(broker: &Arc<Broker>) -> io::Result<()> {
     let (image, mut updates) = broker.metadata.subscribe();
     let broker = Arc::clone(broker);
@@ -398,8 +401,8 @@ fn start_cleaner(broker: &Arc<Broker>) -> io::Result<ThreadHandle<()>> {
     std::thread::Builder::new().name("cleaner".to_owned()).spawn(move || cleaner::threads::run(&broker))
 }
 
-/// Those who move replicas between log directories: one for each directory, or as many as the settings say
-/// (`ReplicaManager.getNumAlterLogDirsThreads`). Where there is one directory, there is nowhere to move to.
+/// Starts the threads that move replicas between log directories: one per directory unless configured otherwise
+/// (`ReplicaManager.getNumAlterLogDirsThreads`), and none if there is only one directory.
 fn start_movers(broker: &Arc<Broker>) -> io::Result<Vec<ThreadHandle<()>>> {
     let has_choice = broker.replicas.dirs().iter().nth(1).is_some();
     let threads = if has_choice { broker.config.num_replica_alter_log_dirs_threads() } else { 0 };
@@ -410,7 +413,7 @@ fn start_movers(broker: &Arc<Broker>) -> io::Result<Vec<ThreadHandle<()>>> {
     (0..threads).map(start).collect()
 }
 
-/// Half of the files that the process may have open are for logs that rest between two requests, the others for clients.
+/// Limits idle log files to half of the process's open file limit, leaving the rest for connections.
 fn leave_files_to_connections() {
     keep_open_at_most(file_limit() / 2);
 }

@@ -1,4 +1,4 @@
-//! Three brokers with their sockets, fetchers and logs, and a controller that is a few lines of this file.
+//! Replication tests on three brokers with real sockets, fetchers and logs, and a minimal fake controller.
 
 mod cluster;
 
@@ -64,9 +64,9 @@ use logbus_wire::records::metadata::{
 const CLUSTER: &str = "MkU3OEVBNTcwNTJENDM2Qg";
 const TOPIC: Uuid = Uuid(0x70);
 const MAX_LAG_MS: u64 = 800;
-/// Longer than any test waits: whoever is held up by a fetch that waits for records fails.
+/// Longer than any test waits, so a test fails if it is blocked by a fetch that waits for records.
 const FOR_EVER_MS: u64 = 600_000;
-/// Bounds how long a test may hang; a healthy one never waits for it.
+/// Timeout for a hung test. A passing test never reaches it.
 const PATIENCE: Duration = Duration::from_secs(120);
 
 fn batch(value: &[u8]) -> Bytes {
@@ -76,7 +76,7 @@ fn batch(value: &[u8]) -> Bytes {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn acks_all_is_answered_once_all_have_the_record_and_followers_hear_of_it_soon() {
+async fn acks_all_completes_once_replicated_and_followers_get_the_high_watermark_promptly() {
     let cluster = Cluster::start_with(2, PATIENCE, FOR_EVER_MS).await;
     for n in 0..50u8 {
         assert_eq!(cluster.produce(1, &[n; 10]).await, Ok(Offset(i64::from(n))));
@@ -87,17 +87,17 @@ async fn acks_all_is_answered_once_all_have_the_record_and_followers_hear_of_it_
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_follower_that_stops_leaves_the_in_sync_set_and_comes_back_into_it() {
+async fn stalled_follower_leaves_the_isr_and_rejoins() {
     let cluster = Cluster::start(2).await;
     let began = Instant::now();
     cluster.produce(1, b"with all").await.unwrap();
     cluster.part(3);
     cluster.produce(1, b"waits for the third to leave").await.unwrap();
-    assert!(began.elapsed() >= Duration::from_millis(MAX_LAG_MS / 2), "it was in sync until then");
+    assert!(began.elapsed() >= Duration::from_millis(MAX_LAG_MS / 2), "the follower stays in the ISR until it lags");
     assert_eq!(cluster.isr(), [1, 2]);
     cluster.part(2);
     let late = cluster.produce(1, b"of one replica").await;
-    assert!(matches!(late, Err(ErrorCode::RequestTimedOut)), "{late:?}: too few are left");
+    assert!(matches!(late, Err(ErrorCode::RequestTimedOut)), "{late:?}: too few replicas are in sync");
     cluster.wait_for_isr(&[1]).await;
     assert_eq!(cluster.produce(1, b"refused").await, Err(ErrorCode::NotEnoughReplicas));
     cluster.heal(2);
@@ -109,10 +109,10 @@ async fn a_follower_that_stops_leaves_the_in_sync_set_and_comes_back_into_it() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn after_an_election_the_old_leader_follows_and_gives_up_what_was_not_committed() {
+async fn old_leader_truncates_uncommitted_records_after_an_election() {
     let cluster = Cluster::start_with(1, PATIENCE, FOR_EVER_MS).await;
     cluster.produce(1, b"committed").await.unwrap();
-    // The others have elected another leader, which takes nothing from the old one any more; that does not know it yet.
+    // A new leader is elected and no longer fetches from the old one, which does not know that yet.
     cluster.part(1);
     cluster.elect(2, &[2, 3]);
     let old = cluster.partition(1);
@@ -135,7 +135,7 @@ async fn after_an_election_the_old_leader_follows_and_gives_up_what_was_not_comm
     cluster.stop().await;
 }
 
-/// Sets dynamic settings: of the topic (2), or of all brokers (4).
+/// Returns a record that sets a dynamic config of the topic (2) or of all brokers (4).
 fn set(kind: i8, name: &str, value: &str) -> MetadataRecord {
     MetadataRecord::ConfigRecord(ConfigRecord {
         resource_type: kind,
@@ -145,13 +145,13 @@ fn set(kind: i8, name: &str, value: &str) -> MetadataRecord {
     })
 }
 
-/// KIP-73: on whichever side the bound is, it holds for the replica that is not in sync, and only for that.
+/// KIP-73: a throttle on either side applies only to the replica that is not in the ISR.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_throttled_replica_catches_up_no_faster_than_its_bound() {
+async fn throttled_replica_catches_up_no_faster_than_the_throttle() {
     for side in ["leader", "follower"] {
         let cluster = Cluster::start(1).await;
         cluster.part(3);
-        // Who has everything is in sync, deaf or not: it must miss something first.
+        // A replica that has every record stays in the ISR even when isolated, so it must miss one first.
         cluster.produce(1, b"missed by the third").await.unwrap();
         cluster.wait_for_isr(&[1, 2]).await;
         cluster.publish(&[
@@ -164,20 +164,24 @@ async fn a_throttled_replica_catches_up_no_faster_than_its_bound() {
         let began = Instant::now();
         cluster.heal(3);
         cluster.wait_for_isr(&[1, 2, 3]).await;
-        // A tenth of a second's bytes are there at once, the last piece may overdraw, and some were on their way before it
-        // was known that the replica is behind; the rest takes its time.
-        assert!(began.elapsed() > Duration::from_millis(1_000), "{side}: 300 kB came in {:?}", began.elapsed());
+        // A tenth of a second's bytes are allowed at once, the last fetch may exceed the limit, and some bytes were in
+        // flight before the replica left the ISR. The rest is throttled.
+        assert!(
+            began.elapsed() > Duration::from_millis(1_000),
+            "{side}: 300 kB were replicated in {:?}",
+            began.elapsed()
+        );
         cluster.stop().await;
     }
 }
 
-/// A random number below `n`.
+/// Returns a random number below `n`.
 fn below(random: &mut u64, n: usize) -> usize {
     *random = random.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1_442_695_040_888_963_407);
     (*random >> 33) as usize % n
 }
 
-/// Produces to whoever may lead, and notes what was acknowledged.
+/// Produces to the presumed leader, and returns the acknowledged records.
 async fn write_until(cluster: Arc<Cluster>, writer: u64, until: Instant) -> Vec<(i64, String)> {
     let (mut random, mut acknowledged) = (writer, Vec::new());
     for n in 0.. {
@@ -185,7 +189,7 @@ async fn write_until(cluster: Arc<Cluster>, writer: u64, until: Instant) -> Vec<
             break;
         }
         let value = format!("<{writer}.{n}>");
-        // Now and then to a broker that led once, and may not know better.
+        // Sometimes produce to a random broker, which may be a stale leader.
         let leader = cluster.metadata.lock().partition().leader.get();
         let id = if below(&mut random, 4) == 0 { below(&mut random, 3) as i32 + 1 } else { leader };
         match cluster.produce(id, value.as_bytes()).await {
@@ -196,7 +200,7 @@ async fn write_until(cluster: Arc<Cluster>, writer: u64, until: Instant) -> Vec<
     acknowledged
 }
 
-/// The log of a replica: base offset and bytes of each batch.
+/// Returns the base offset and bytes of each batch in a replica's log.
 fn log_of(partition: &Partition) -> Vec<(i64, Vec<u8>)> {
     let inner = partition.lock();
     let (start, end) = (inner.log.start_offset(), inner.log.end_offset());
@@ -207,7 +211,7 @@ fn log_of(partition: &Partition) -> Vec<(i64, Vec<u8>)> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn whatever_is_acknowledged_survives_elections_and_brokers_that_hear_nothing() {
+async fn acknowledged_records_survive_elections_and_isolated_brokers() {
     let cluster = Cluster::start_with(2, Duration::from_millis(700), MAX_LAG_MS).await;
     let until = Instant::now() + Duration::from_secs(6);
     let writers: Vec<_> = (1..=2).map(|n| tokio::spawn(write_until(Arc::clone(&cluster), n, until))).collect();
@@ -244,13 +248,13 @@ async fn whatever_is_acknowledged_survives_elections_and_brokers_that_hear_nothi
     for (offset, value) in acknowledged {
         let found = log.iter().find(|(base, _)| *base == offset);
         let holds = found.is_some_and(|(_, raw)| raw.windows(value.len()).any(|part| part == value.as_bytes()));
-        assert!(holds, "{value} was acknowledged at {offset}, where there is {found:?}");
+        assert!(holds, "{value} was acknowledged at offset {offset}, but the log has {found:?}");
     }
     cluster.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_consumer_is_sent_to_the_replica_in_its_rack_which_serves_it() {
+async fn consumer_is_redirected_to_the_replica_in_its_rack() {
     let cluster = Cluster::start(1).await;
     cluster.produce(1, b"a").await.unwrap();
     cluster.wait_for_ends(&[1, 2, 3], (1, 1)).await;
@@ -263,12 +267,12 @@ async fn a_consumer_is_sent_to_the_replica_in_its_rack_which_serves_it() {
     assert_eq!((there.preferred_read_replica, there.error_code, there.high_watermark), (-1, 0, 1));
     assert!(there.records.is_some_and(|records| !records.is_empty()));
     let old = fetch(&cluster, 3, "", 10).await;
-    assert_eq!(old.error_code, ErrorCode::NotLeaderOrFollower.code(), "a client that knows no replicas");
+    assert_eq!(old.error_code, ErrorCode::NotLeaderOrFollower.code(), "old clients cannot fetch from followers");
     cluster.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn nobody_is_named_as_the_leader_where_nobody_leads() {
+async fn no_leader_hint_for_a_partition_without_a_leader() {
     let cluster = Cluster::start(1).await;
     let named = || cluster.broker(3).leader_to_name("t", Uuid::ZERO, 0).map(|(leader, _)| leader);
     cluster.elect(2, &[1, 2, 3]);
@@ -278,7 +282,7 @@ async fn nobody_is_named_as_the_leader_where_nobody_leads() {
     cluster.stop().await;
 }
 
-/// A consumer's fetch from the beginning.
+/// Fetches from offset 0 as a consumer.
 async fn fetch(cluster: &Cluster, id: i32, rack: &str, version: i16) -> PartitionData {
     let endpoint = cluster.broker(id).endpoint_of(id, "PLAINTEXT").unwrap();
     let address = format!("{}:{}", endpoint.0, endpoint.1);

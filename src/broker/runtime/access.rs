@@ -1,6 +1,7 @@
-//! Whether somebody may do something: asked by every API, decided by the metadata's access control lists.
+//! Authorization of requests against the ACLs in the cluster metadata. Every API handler uses it.
 //!
-//! It and `broker` name each other: a broker owns the rules, and gets its method to ask them here.
+//! This module and `broker` depend on each other: `Broker` owns the authorizer, and its authorization methods are
+//! defined here.
 
 use std::sync::Arc;
 
@@ -15,35 +16,35 @@ use logbus_model::{ErrorCode, Offset, Uuid};
 use logbus_state::access::{CLUSTER, Whose};
 use logbus_state::metadata::MetadataImage;
 
-/// The decision itself, for who explains it.
+/// The authorization logic, re-exported for tools that explain its results.
 pub use logbus_state::access::{AccessPolicy, AccessRules, OPEN_WITHOUT_ENTRIES, SUPER_USERS, Verdict, address_text};
 
 /// The authorizer of this node.
 #[derive(Debug)]
 pub struct Access {
-    /// What the settings say; nothing where `authorizer.class.name` asks for no authorizer, and everybody may do everything.
+    /// The authorizer's config. `None` if `authorizer.class.name` is not set, in which case every operation is allowed.
     policy: Option<AccessPolicy>,
     sorted: ArcSwap<Sorted>,
-    /// Is told of what it decides.
+    /// Receives every authorization result.
     audit: Arc<Audit>,
 }
 
-/// The entries of an image, sorted.
+/// The ACLs of a metadata image, indexed for lookup.
 #[derive(Debug, Default)]
 struct Sorted {
-    /// Kept as well, so that its entries lie where no later image has others.
+    /// Kept alive so that no later image can allocate different ACLs at the same addresses.
     image: Arc<MetadataImage>,
     rules: Arc<AccessRules>,
 }
 
-/// Whether two images share their entries. Where they do, the first lies at the same place in memory.
+/// Returns whether two images share their ACLs, in which case the first ACL has the same address in both.
 fn has_same_entries(one: &MetadataImage, other: &MetadataImage) -> bool {
     let first = |image: &MetadataImage| image.acls().next().map(std::ptr::from_ref);
     first(one) == first(other)
 }
 
 impl Access {
-    /// That of the settings. What is wrong with them was said at the start.
+    /// Creates the authorizer from the broker config. Invalid values have already been reported at startup.
     pub fn new(config: &BrokerConfig, audit: Arc<Audit>) -> Access {
         let is_on = config.authorizer_class_name().is_some_and(|class| !class.is_empty());
         let policy =
@@ -51,12 +52,13 @@ impl Access {
         Access { policy: is_on.then(policy), sorted: ArcSwap::default(), audit }
     }
 
-    /// Whether there is an authorizer.
+    /// Returns whether an authorizer is configured.
     pub const fn is_on(&self) -> bool {
         self.policy.is_some()
     }
 
-    /// What somebody may do as far as an image knows. Only an image with other entries than the last costs more than a look.
+    /// Returns the permissions of a client under the ACLs of an image. This is cheap unless the ACLs changed since the
+    /// last call.
     pub fn rights(&self, image: &Arc<MetadataImage>, origin: &Arc<Origin>) -> Rights {
         let Some(policy) = self.policy.as_ref().filter(|_| !origin.is_own) else { return Rights::ALL };
         let is_super_user = policy.is_super_user(&origin.principal);
@@ -65,7 +67,7 @@ impl Access {
         }
         let rules = self.rules(image);
         let whose = rules.whose(&origin.principal, origin.peer.ip());
-        // A node that knows no metadata yet does not know either what is protected.
+        // Until it has loaded metadata, a node does not know which resources are protected.
         let is_open = policy.is_open && image.offset() >= Offset::ZERO;
         let witness = Witness { audit: Arc::clone(&self.audit), origin: Arc::clone(origin) };
         Rights(Some(Bounds { rules, whose, is_open, is_super_user, witness }))
@@ -81,7 +83,7 @@ impl Access {
         } else {
             Arc::new(AccessRules::new(image.acls()))
         };
-        // Somebody may still be at work on an older image.
+        // A request may still be using an older image.
         if image.position() >= sorted.image.position() {
             self.sorted.store(Arc::new(Sorted { image: Arc::clone(image), rules: Arc::clone(&rules) }));
         }
@@ -89,7 +91,7 @@ impl Access {
     }
 }
 
-/// What somebody may do: found out once for a request, and then asked for each thing in it.
+/// The permissions of a client. Resolved once per request, then checked for each resource in the request.
 #[derive(Clone, Debug, Default)]
 pub struct Rights(Option<Bounds>);
 
@@ -98,12 +100,13 @@ struct Bounds {
     rules: Arc<AccessRules>,
     whose: Whose,
     is_open: bool,
-    /// Whether he may do everything all the same. He is asked about only where somebody wants to know what he does.
+    /// Whether the principal is a super user. ACLs are evaluated for super users only if allowed operations are
+    /// audited.
     is_super_user: bool,
     witness: Witness,
 }
 
-/// Tells the audit trail of what is decided.
+/// The context needed to record authorization results in the audit log.
 #[derive(Clone, Debug)]
 struct Witness {
     audit: Arc<Audit>,
@@ -115,24 +118,24 @@ impl Bounds {
         self.is_super_user || self.rules.judge(self.whose, operation, kind, name).allows(self.is_open)
     }
 
-    /// Decides what was asked for, and tells of it.
+    /// Authorizes an operation and records the result in the audit log.
     fn decide(&self, operation: Operation, kind: ResourceType, name: &str) -> bool {
         let verdict = self.rules.judge(self.whose, operation, kind, name);
         let is_allowed = self.is_super_user || verdict.allows(self.is_open);
         let Witness { audit, origin } = &self.witness;
         if audit.wants(if is_allowed { audit::Kind::Allowed } else { audit::Kind::Denied }) {
             let (entry, reason) = match verdict {
-                _ if self.is_super_user => (None, "super.users names him"),
-                Verdict::Allowed(entry) => (Some(entry.clone()), "an entry allows it"),
-                Verdict::Denied(entry) => (Some(entry.clone()), "an entry denies it"),
+                _ if self.is_super_user => (None, "the principal is in super.users"),
+                Verdict::Allowed(entry) => (Some(entry.clone()), "an ACL allows it"),
+                Verdict::Denied(entry) => (Some(entry.clone()), "an ACL denies it"),
                 Verdict::NotAllowed | Verdict::NoEntry if !is_allowed && operation == Operation::ClusterAction => {
                     (None, "no ACL allows it; if this principal is a broker or controller, add it to super.users")
                 }
-                Verdict::NotAllowed => (None, "no entry allows it"),
+                Verdict::NotAllowed => (None, "no ACL allows it"),
                 Verdict::NoEntry if is_allowed => {
-                    (None, "no entry is about it, and allow.everyone.if.no.acl.found=true")
+                    (None, "the resource has no ACLs, and allow.everyone.if.no.acl.found=true")
                 }
-                Verdict::NoEntry => (None, "no entry is about it"),
+                Verdict::NoEntry => (None, "the resource has no ACLs"),
             };
             let name = name.to_owned();
             audit.access(origin, audit::Access { operation, kind, name, is_allowed, entry, reason });
@@ -142,36 +145,36 @@ impl Bounds {
 }
 
 impl Rights {
-    /// Those of who may do everything.
+    /// Permissions that allow every operation.
     pub const ALL: Rights = Rights(None);
 
-    /// Whether there is something that he may not do.
+    /// Returns whether any operation may be denied.
     pub const fn are_bounded(&self) -> bool {
         self.0.is_some()
     }
 
-    /// Whether he may do `operation` to the resource of that name, where he did not ask for it: it decides what he is told, or
-    /// is one of several ways (`logIfDenied=false` of Kafka).
+    /// Returns whether `operation` is allowed on the named resource, without auditing (Kafka's `logIfDenied=false`).
+    /// Use it to filter a response, or when the operation is one of several that would suffice.
     pub fn allow(&self, operation: Operation, kind: ResourceType, name: &str) -> bool {
         self.0.as_ref().is_none_or(|bounds| bounds.allow(operation, kind, name))
     }
 
-    /// Whether he may do what he asks for. The audit trail is told.
+    /// Authorizes an operation that the client requested, and records the result in the audit log.
     pub fn grant(&self, operation: Operation, kind: ResourceType, name: &str) -> bool {
         self.0.as_ref().is_none_or(|bounds| bounds.decide(operation, kind, name))
     }
 
-    /// The same of the cluster.
+    /// Authorizes an operation on the cluster, and records the result in the audit log.
     pub fn grant_cluster(&self, operation: Operation) -> bool {
         self.grant(operation, ResourceType::Cluster, CLUSTER)
     }
 
-    /// Whether he may do it to the cluster.
+    /// Returns whether `operation` is allowed on the cluster, without auditing.
     pub fn allow_cluster(&self, operation: Operation) -> bool {
         self.allow(operation, ResourceType::Cluster, CLUSTER)
     }
 
-    /// Whether there may be a resource of a kind that he may do it to.
+    /// Returns whether `operation` may be allowed on at least one resource of this type.
     pub fn allow_somewhere(&self, operation: Operation, kind: ResourceType) -> bool {
         let allows = |bounds: &Bounds| {
             bounds.is_super_user || bounds.rules.allows_somewhere(bounds.whose, operation, kind, bounds.is_open)
@@ -179,10 +182,10 @@ impl Rights {
         self.0.as_ref().is_none_or(allows)
     }
 
-    /// The code that refuses what he asks for and may not do. The audit trail is told.
+    /// Authorizes an operation that the client requested, and records the result in the audit log.
     ///
     /// # Errors
-    /// That of the kind of resource.
+    /// The authorization error of the resource type.
     pub fn check(&self, operation: Operation, kind: ResourceType, name: &str) -> Result<(), ErrorCode> {
         if self.grant(operation, kind, name) { Ok(()) } else { Err(refusal_about(kind)) }
     }
@@ -203,14 +206,14 @@ impl Rights {
         self.check(operation, ResourceType::Topic, topic.name.as_str())
     }
 
-    /// What he may do to a resource, a bit for each operation (`AuthHelper.authorizedOperations`).
+    /// Returns the operations allowed on a resource as a bit field (`AuthHelper.authorizedOperations`).
     pub fn operations(&self, kind: ResourceType, name: &str) -> i32 {
         let allowed = kind.operations().iter().filter(|operation| self.allow(**operation, kind, name));
         allowed.fold(0, |bits, operation| bits | 1 << operation.code())
     }
 }
 
-/// The code for who may not do something to a kind of resource.
+/// Returns the authorization error code for a resource type.
 const fn refusal_about(kind: ResourceType) -> ErrorCode {
     match kind {
         ResourceType::Topic => ErrorCode::TopicAuthorizationFailed,
@@ -222,12 +225,12 @@ const fn refusal_about(kind: ResourceType) -> ErrorCode {
 }
 
 impl Broker {
-    /// What whoever asks may do now.
+    /// Returns the current permissions of the client that sent a request.
     pub fn rights(&self, origin: &Arc<Origin>) -> Rights {
         if self.access.is_on() { self.access.rights(&self.metadata.image(), origin) } else { Rights::ALL }
     }
 
-    /// Whether whoever asks for it may do `operation` to the resource of that name.
+    /// Authorizes `operation` on the named resource for the client that sent a request.
     pub fn allows(&self, origin: &Arc<Origin>, operation: Operation, kind: ResourceType, name: &str) -> bool {
         self.rights(origin).grant(operation, kind, name)
     }
@@ -247,7 +250,7 @@ pub(crate) mod testing {
         Access { policy: Some(policy), sorted: ArcSwap::default(), audit: Arc::new(Audit::to_log()) }
     }
 
-    /// The image after one more record.
+    /// Returns the image that results from applying one more record.
     pub(super) fn next(image: &Arc<MetadataImage>, record: MetadataRecord) -> Arc<MetadataImage> {
         let mut next = MetadataImage::clone(image);
         next.apply(&record, &mut MetadataChanges::default()).unwrap();
@@ -275,7 +278,7 @@ pub(crate) mod testing {
         acls.chain(topics.map(MetadataRecord::TopicRecord)).fold(Arc::default(), |image, record| next(&image, record))
     }
 
-    /// Returns what the anonymous user may do under the ACLs of an image.
+    /// Returns the permissions of the anonymous user under the ACLs of an image.
     pub(crate) fn rights_of(image: &Arc<MetadataImage>) -> Rights {
         access("", false).rights(image, &Arc::new(Origin::someone()))
     }
@@ -292,7 +295,7 @@ mod tests {
     }
 
     #[test]
-    fn rights_follow_the_entries_of_the_image_and_are_sorted_anew_for_others_only() {
+    fn permissions_follow_the_image_and_acls_are_reindexed_only_when_they_change() {
         let access = access("", false);
         let may_read = |image, topic| {
             access.rights(image, &Arc::new(Origin::someone())).allow(Operation::Read, ResourceType::Topic, topic)
@@ -305,12 +308,12 @@ mod tests {
         assert!(may_read(&second, "a") && Arc::ptr_eq(&sorted, &access.sorted.load().rules));
         let third = next(&second, entry(2, "b"));
         assert!(may_read(&third, "b"));
-        assert!(!may_read(&first, "b"), "who is at work on an older image is judged by that");
+        assert!(!may_read(&first, "b"), "a request that uses an older image is authorized against that image");
         assert!(may_read(&third, "b"));
     }
 
     #[test]
-    fn a_topic_id_is_authorized_by_its_name_and_an_unknown_id_is_refused() {
+    fn authorizes_topic_ids_by_name_and_rejects_unknown_ids() {
         let image = image_with(&[("a", Operation::Read)], &[("a", Uuid(1000)), ("b", Uuid(1001))]);
         let rights = rights_of(&image);
         let results = [1000, 1001, 1002, 0].map(|id| rights.check_topic_id(Operation::Read, &image, Uuid(id)));
@@ -319,7 +322,7 @@ mod tests {
     }
 
     #[test]
-    fn this_process_and_super_users_may_do_everything_and_others_nothing_before_there_is_metadata() {
+    fn only_internal_requests_and_super_users_are_allowed_before_metadata_is_loaded() {
         let (image, someone) = (Arc::<MetadataImage>::default(), Arc::new(Origin::someone()));
         let may = |access: &Access, origin: &Arc<Origin>| access.rights(&image, origin).allow_cluster(Operation::Alter);
         assert!(!may(&access("User:admin", true), &someone));
@@ -330,7 +333,7 @@ mod tests {
     }
 
     #[test]
-    fn who_may_do_everything_has_every_bit_of_a_resource() {
+    fn full_permissions_set_every_authorized_operations_bit() {
         let bits = [ResourceType::Topic, ResourceType::Cluster, ResourceType::Group];
         assert_eq!(bits.map(|kind| Rights::ALL.operations(kind, "x")), [3576, 8096, 3400]);
     }

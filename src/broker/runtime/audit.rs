@@ -1,8 +1,8 @@
-//! The audit trail: who did what to which resource, and whether he was let.
+//! The audit log: which principal performed which operation on which resource, and whether it was allowed.
 //!
-//! `event` has what is told and its lines, `writer` the thread that writes them. Whoever notes an event waits for nothing: what
-//! the queue or the ration of a minute has no room for is counted, and the count is a line of its own. Without a trail, denials
-//! go to the log.
+//! `event` defines the events and their format, and `writer` is the thread that writes them. Recording an event never
+//! blocks. Events that exceed the queue or the per-minute rate limit are dropped, and their count is written as a
+//! separate line. If no audit file is configured, denials go to the broker log.
 
 mod event;
 mod writer;
@@ -25,19 +25,19 @@ use logbus_config::BrokerConfig;
 use logbus_model::TimestampMs;
 use logbus_wire::api::ApiKey;
 
-/// Events that may wait for the writer.
+/// Maximum number of events queued for the writer.
 const MOST_WAITING: usize = 8192;
 const MINUTE: Duration = Duration::from_secs(60);
-/// Lines that denials may take of the log in ten seconds, where there is no trail.
+/// Rate limit for denials in the broker log (lines per interval), used if no audit file is configured.
 const IN_LOG: (u32, Duration) = (20, Duration::from_secs(10));
-/// What somebody is allowed to do is told once in this time, however often he does it.
+/// Interval within which repeats of the same allowed access are recorded only once.
 const ONCE_IN: Duration = Duration::from_secs(3600);
-/// Allowed accesses that are remembered. With more, some are told again.
+/// Maximum number of allowed accesses tracked for deduplication. Beyond it, some are recorded again.
 const MOST_MET: usize = 100_000;
-/// How long a stop waits for the last lines: whoever reads them may have gone.
+/// How long shutdown waits for the last lines to be written. The reader of the output may be gone.
 const LAST_LINES: Duration = Duration::from_secs(5);
 
-/// The trail of this node.
+/// The audit log of this node.
 #[derive(Debug)]
 pub struct Audit {
     wanted: [bool; Kind::ALL.len()],
@@ -47,27 +47,27 @@ pub struct Audit {
     writer: Mutex<Option<std::thread::JoinHandle<()>>>,
 }
 
-/// What those who note events and the writer share.
+/// State shared between the threads that record events and the writer.
 #[derive(Debug)]
 struct Shared(Mutex<Way>);
 
-/// The way to the writer.
+/// The sending side of the writer's queue, with a rate limiter for each kind of event.
 #[derive(Debug)]
 struct Way {
     queue: Option<SyncSender<Note>>,
     rations: [Ration; Kind::ALL.len()],
 }
 
-/// An event on its way to the writer.
+/// An event queued for the writer.
 #[derive(Debug)]
 struct Note {
     time: TimestampMs,
-    /// Events of its kind that got no line before it.
+    /// Number of events of the same kind that were dropped before this one.
     left_out: u64,
     event: Event,
 }
 
-/// Allowed accesses that were told lately.
+/// Allowed accesses that were recorded recently.
 #[derive(Debug, Default)]
 struct Met {
     since: Option<Instant>,
@@ -76,7 +76,7 @@ struct Met {
 }
 
 impl Met {
-    /// Whether an access was not told lately.
+    /// Returns whether an access has not been recorded recently.
     fn is_new(&mut self, origin: &Origin, access: &Access, now: Instant) -> bool {
         if self.seen.len() >= MOST_MET || self.since.is_none_or(|since| now.duration_since(since) >= ONCE_IN) {
             self.since = Some(now);
@@ -88,7 +88,7 @@ impl Met {
 }
 
 impl Shared {
-    /// Events that got no line, by kind: those of a minute that is over, or all.
+    /// Returns the number of dropped events by kind: for completed minutes, or all of them if `is_last`.
     fn left_out(&self, is_last: bool) -> Vec<(Kind, u64)> {
         let (mut way, now) = (self.0.lock(), Instant::now());
         let counts = way.rations.iter_mut().map(|ration| if is_last { ration.settle() } else { ration.owed(now) });
@@ -99,7 +99,8 @@ impl Shared {
         let (kind, mut way) = (event.kind(), self.0.lock());
         let Way { queue, rations } = &mut *way;
         let ration = &mut rations[kind as usize];
-        // Nobody shall hide a change behind a thousand others: only a disk that does not keep up loses one.
+        // Changes are not rate-limited, so that one cannot be hidden behind a flood of others. They are dropped only if
+        // the disk falls behind.
         let line = if kind == Kind::Changes { Some(0) } else { ration.take(Instant::now()) };
         let Some(left_out) = line else { return };
         let note = Note { time: TimestampMs::now(), left_out, event };
@@ -110,17 +111,17 @@ impl Shared {
 }
 
 impl Audit {
-    /// That of the settings.
+    /// Starts the audit log as configured.
     ///
     /// # Errors
-    /// Why the trail cannot be written, in words.
+    /// Returns a message that explains why the audit file cannot be written.
     pub fn begin(config: &BrokerConfig) -> Result<Arc<Audit>, String> {
         let name = config.audit_file();
         if name.is_empty() {
             return Ok(Arc::new(Audit::to_log()));
         }
         let failed = |why: std::io::Error| {
-            format!("logbus.audit.file={name} cannot be written: {why}; make its directory, or leave the setting empty")
+            format!("cannot write to logbus.audit.file={name}: {why}; create its directory, or leave the setting empty")
         };
         let target = Target::open(name).map_err(failed)?;
         let most = u32::try_from(config.audit_lines_per_minute()).unwrap_or(u32::MAX);
@@ -135,7 +136,7 @@ impl Audit {
         Ok(Arc::new(Audit { wanted, trail: Some(shared), writer, ..Audit::to_log() }))
     }
 
-    /// One without a trail.
+    /// Creates an instance without an audit file, which writes denials to the broker log.
     pub(super) fn to_log() -> Audit {
         Audit {
             wanted: Kind::ALL.map(|kind| kind == Kind::Denied),
@@ -146,13 +147,13 @@ impl Audit {
         }
     }
 
-    /// Whether somebody wants to know of such events.
+    /// Returns whether events of this kind are recorded.
     #[inline]
     pub const fn wants(&self, kind: Kind) -> bool {
         self.wanted[kind as usize]
     }
 
-    /// Tells of a decision of the authorizer; the answer to the request does not wait for it.
+    /// Records an authorization result without delaying the response.
     pub fn access(&self, origin: &Arc<Origin>, access: Access) {
         if access.is_allowed && !self.met.lock().is_new(origin, &access, Instant::now()) {
             return;
@@ -163,14 +164,14 @@ impl Audit {
         }
     }
 
-    /// Tells of what a request changed, or failed to.
+    /// Records the changes that a request made or failed to make.
     pub fn changes(&self, origin: &Arc<Origin>, api: ApiKey, changes: Vec<Change>) {
         if let Some(trail) = self.trail.as_ref().filter(|_| !changes.is_empty()) {
             trail.note(Event { origin: Arc::clone(origin), what: What::Changes(api, changes) });
         }
     }
 
-    /// Tells of a login.
+    /// Records an authentication attempt.
     pub fn login(&self, origin: &Arc<Origin>, login: Login) {
         if let Some(trail) = self.trail.as_ref().filter(|_| self.wants(Kind::Logins)) {
             trail.note(Event { origin: Arc::clone(origin), what: What::Login(login) });
@@ -193,7 +194,7 @@ impl Audit {
         );
     }
 
-    /// Has the last lines written. Blocks for as long as that takes, within reason.
+    /// Flushes the remaining lines. Blocks until they are written or a timeout expires.
     pub fn stop(&self) {
         let Some(thread) = self.writer.lock().take() else { return };
         if let Some(trail) = &self.trail {
@@ -206,7 +207,7 @@ impl Audit {
         if thread.is_finished() {
             let _ = thread.join();
         } else {
-            tracing::warn!("the last lines of the audit trail could not be written in time");
+            tracing::warn!("timed out writing the last lines of the audit log");
         }
     }
 }

@@ -1,4 +1,4 @@
-//! The broker as the APIs see it: its partitions, the metadata image, and what it was told to be.
+//! The broker state that request handlers use: partitions, the metadata image and the configuration.
 
 use std::sync::Arc;
 
@@ -38,73 +38,74 @@ use logbus_state::partition::{Assignment, ReplicaEligibility};
 use logbus_state::replication::ReplicaKey;
 use logbus_wire::messages::api_versions::{ApiVersionsResponse, FinalizedFeatureKey, SupportedFeatureKey};
 
-/// The settings that the hot path reads, taken out of the table once.
+/// Config values used on the hot path, read once from the config table.
 #[derive(Clone, Debug)]
 pub struct Settings {
     /// `fetch.max.bytes`.
     pub fetch_max_bytes: usize,
-    /// `replica.selector.class` is [`RACK_AWARE_SELECTOR`]: consumers are sent to replicas in their rack (KIP-392).
+    /// Whether `replica.selector.class` is [`RACK_AWARE_SELECTOR`], which directs consumers to replicas in their rack
+    /// (KIP-392).
     pub rack_aware: bool,
 }
 
-/// The one rule that sends consumers to a replica near them.
+/// The only supported replica selector, which directs consumers to a replica in their rack.
 pub const RACK_AWARE_SELECTOR: &str = "org.apache.kafka.common.replica.RackAwareReplicaSelector";
 
-/// One broker.
+/// The shared state of a broker.
 #[derive(Debug)]
 pub struct Broker {
     /// `node.id`.
     pub id: BrokerId,
     /// The cluster's id.
     pub cluster_id: String,
-    /// Settings as started.
+    /// The static config that the broker started with.
     pub config: Arc<BrokerConfig>,
-    /// The same with the dynamic ones of the image over them: what topics take their defaults from.
+    /// The static config overlaid with dynamic configs from the metadata image. Topics take their defaults from it.
     pub in_force: ArcSwap<BrokerConfig>,
-    /// Settings of the hot path.
+    /// Config values for the hot path.
     pub settings: Settings,
-    /// Partitions.
+    /// The replicas hosted on this broker.
     pub replicas: Arc<Replicas>,
-    /// Those of them that follow another broker.
+    /// Replication for the partitions that this broker follows.
     pub replication: Arc<Replication>,
-    /// The metadata image, replaced whole at every change.
+    /// The metadata image, replaced atomically on every change.
     pub metadata: Arc<MetadataCache>,
-    /// The way to the controller.
+    /// The channel to the active controller.
     pub controller: ControllerLink,
-    /// What the controller is to be told of directories.
+    /// Directory assignments waiting to be sent to the controller.
     pub directories: Arc<DirectoryReports>,
     /// Moves replicas between log directories.
     pub mover: Mover,
     /// Compacts logs.
     pub cleaner: Cleaner,
-    /// Groups and their offsets.
+    /// The group coordinator.
     pub groups: GroupCoordinator,
-    /// Transactions.
+    /// The transaction coordinator.
     pub transactions: TransactionCoordinator,
-    /// Other brokers.
+    /// Connections to other brokers.
     pub peers: Peers,
-    /// Producer ids in stock.
+    /// Producer ids allocated to this broker and not yet used.
     pub producer_ids: ProducerIdStock,
-    /// When the broker started.
+    /// The broker's start time.
     pub started: TimestampMs,
     /// Fetch sessions.
     pub fetch_sessions: Mutex<FetchSessions<Arc<SessionChanges>>>,
-    /// Who may do what.
+    /// The authorizer.
     pub access: Access,
-    /// Who did what.
+    /// The audit log.
     pub audit: Arc<Audit>,
-    /// Who may log in.
+    /// The authentication config and credentials.
     pub logins: Logins,
-    /// How much clients may use.
+    /// Client quotas.
     pub quotas: Quotas,
-    /// Counters.
+    /// Broker metrics.
     pub metrics: Arc<Metrics>,
-    /// Encoded answers that many ask for.
+    /// Cache of encoded responses to frequent requests.
     pub response_cache: ResponseCache,
 }
 
 impl Broker {
-    /// The newest image, and the stamp of what is answered from it.
+    /// Returns the latest metadata image and the cache stamp for responses built from it.
     pub fn stamped_image(&self) -> (Arc<MetadataImage>, Stamp) {
         let controller = self.controller.quorum().leadership().borrow().leader;
         let image = self.metadata.image();
@@ -112,25 +113,27 @@ impl Broker {
         (image, stamp)
     }
 
-    /// NOT_LEADER_OR_FOLLOWER when the metadata knows the partition, though this broker does not hold it.
+    /// Returns NOT_LEADER_OR_FOLLOWER if the partition exists in the metadata. Used for partitions that this broker
+    /// does not host.
     pub fn leader_elsewhere(&self, topic: &str, topic_id: Uuid, partition: i32) -> Option<ErrorCode> {
         self.leader_of(topic, topic_id, partition).map(|_| ErrorCode::NotLeaderOrFollower)
     }
 
-    /// The leader of a partition, named by topic or by id.
+    /// Returns the leader and leader epoch of a partition, looked up by topic name or id.
     pub fn leader_of(&self, topic: &str, topic_id: Uuid, partition: i32) -> Option<(BrokerId, LeaderEpoch)> {
         let image = self.metadata.peek();
         let topic = if topic_id.is_zero() { image.topic(topic) } else { image.topic_by_id(topic_id) }?;
         topic.partition(partition).map(|p| (p.leader, p.leader_epoch))
     }
 
-    /// The leader that an answer names for those who asked the wrong broker (KIP-951). Nobody is named where nobody leads:
-    /// librdkafka up to 2.16 crashes when one of several partitions is said to have the leader -1.
+    /// Returns the current leader to include in a response to a client that contacted the wrong broker (KIP-951).
+    /// Returns `None` for a partition without a leader, because librdkafka up to 2.16 crashes if one of several
+    /// partitions has leader -1.
     pub fn leader_to_name(&self, topic: &str, topic_id: Uuid, partition: i32) -> Option<(BrokerId, LeaderEpoch)> {
         self.leader_of(topic, topic_id, partition).filter(|(leader, _)| *leader != BrokerId::NONE)
     }
 
-    /// What the task needs that takes in-sync sets to the controller ([`super::replication::isr::run`]).
+    /// Returns the context for the task that sends ISR changes to the controller ([`super::replication::isr::run`]).
     pub fn isr_context(&self) -> IsrContext {
         IsrContext {
             me: self.id,
@@ -140,12 +143,12 @@ impl Broker {
         }
     }
 
-    /// What the metadata says of a broker now.
+    /// Returns a broker's epoch and whether it is active, according to the current metadata.
     pub fn standing(&self, id: BrokerId) -> ReplicaEligibility {
         standing(&self.metadata.peek(), id)
     }
 
-    /// Host, port and rack of a broker, as clients of `listener` reach it.
+    /// Returns the host, port and rack of a broker for clients of `listener`.
     pub fn endpoint_of(&self, node_id: i32, listener: &str) -> Option<(String, i32, Option<String>)> {
         let image = self.metadata.peek();
         let broker = image.broker(BrokerId(node_id))?;
@@ -153,7 +156,7 @@ impl Broker {
         Some((endpoint.host.to_string(), i32::from(endpoint.port), broker.rack.as_deref().map(str::to_owned)))
     }
 
-    /// Adds supported and finalized features. Clients before version 4 reject a lowest level of zero (KIP-584).
+    /// Adds the supported and finalized features. Clients before version 4 reject a minimum level of zero (KIP-584).
     pub fn describe_features(image: &MetadataImage, version: i16, response: &mut ApiVersionsResponse) {
         response.supported_features = logbus_state::metadata::SUPPORTED_FEATURES
             .iter()
@@ -165,7 +168,7 @@ impl Broker {
             max_version_level: level,
             min_version_level: level,
         };
-        // Zero is what clients take a feature for that is not named.
+        // Clients treat a missing feature as level zero.
         let kraft_version = Some(image.kraft_version()).filter(|level| *level > 0);
         let kraft_version = kraft_version.map(|level| finalized(KRAFT_FEATURE, level));
         response.finalized_features_epoch = image.offset().get();
@@ -173,24 +176,24 @@ impl Broker {
             image.features().iter().map(|(name, level)| finalized(name, level)).chain(kraft_version).collect();
     }
 
-    /// The effective settings of a topic.
+    /// Returns the effective config of a topic.
     pub fn topic_config(&self, image: &MetadataImage, topic: &str) -> TopicConfig {
         let overrides = image.config(&ConfigResource::topic(topic));
         let pairs = overrides.iter().flat_map(|map| map.iter().map(|(k, v)| (k.as_str(), v.as_str())));
         TopicConfig::new(&self.in_force.load(), pairs)
     }
 
-    /// Puts the dynamic settings of an image in force.
+    /// Applies the dynamic broker configs of an image.
     fn take_dynamic(&self, image: &MetadataImage) {
         let (config, dropped) = in_force(&self.config, image, self.id);
         for (name, why) in dropped {
-            tracing::warn!(name, "a dynamic setting does not hold, and the one below it does: {why}");
+            tracing::warn!(name, "ignoring invalid dynamic config, using the next value in order of precedence: {why}");
         }
         self.replication.set_fetchers(usize::try_from(config.num_replica_fetchers()).unwrap_or(1));
         self.in_force.store(Arc::new(config));
     }
 
-    /// Has the controller told where a replica lies, if it thinks otherwise.
+    /// Reports a replica's log directory to the controller if the metadata has a different one.
     fn tell_of_directory(&self, topic_id: Uuid, partition: i32, state: &PartitionImage) {
         let known = state.directory_of(self.id);
         let Ok(held) = self.replicas.by_id(topic_id, partition) else { return };
@@ -199,7 +202,8 @@ impl Broker {
         if let Some(future) = self.replicas.futures().of((topic_id, partition))
             && (known == Some(dir) || known == Some(future.to()))
         {
-            // It is on its way there: the one who moves it tells, and waits for this.
+            // The replica is moving between log directories. The mover reports the new directory and waits for this
+            // update.
             self.replicas.futures().nudge((topic_id, partition));
             return;
         }
@@ -207,14 +211,16 @@ impl Broker {
         let is_led_elsewhere = state.leader != BrokerId::NONE && state.leader != self.id;
         let has_log = || log_dir.partition_path(held.name()).is_dir();
         if known.is_some_and(is_gone) && !is_led_elsewhere && state.relies_on(self.id) && !has_log() {
-            // The disk was replaced by an empty one. The controller must not think that this replica is still what it was
-            // before others have filled it: it could have it lead.
+            // The disk was replaced with an empty one. Do not report the new directory until the replica has caught up:
+            // the controller would assume that it still has its data, and could elect it leader.
             if !state.relies_on_others_than(self.id) {
                 let TopicPartition { topic, partition } = held.name();
-                tracing::error!(partition = %held.name(), "the last replica in sync is out of service: its log directory is gone. Put that back, or give up what nobody else has: `logbus partitions elect {topic}:{partition} --unclean --yes`");
+                tracing::error!(partition = %held.name(), "the last in-sync replica is offline because its log directory is missing. Restore the \
+                     directory, or accept data loss with `logbus partitions elect {topic}:{partition} --unclean \
+                     --yes`");
             }
-            // News from the replay of the partition's life. Later news is of a replica that caught up with a leader, be it
-            // with an empty partition.
+            // Drop a report queued while replaying the partition's history at startup. After startup, a report comes
+            // from a replica that has caught up with a leader, even if the partition is empty.
             if !self.replicas.has_started() {
                 self.directories.forget((topic_id, partition));
             }
@@ -225,10 +231,10 @@ impl Broker {
         }
     }
 
-    /// Deals with a replica whose log is damaged. While it is in sync and another one is too, the controller is told that
-    /// it is lost, which takes it out of the in-sync set and the lead; then it fetches anew what is damaged. The last one
-    /// in sync keeps what it has, and so does one that may be elected for it (KIP-966). Whether another one can serve
-    /// instead.
+    /// Handles a replica whose log is corrupt. If it is in the ISR with another active replica, it is reported to the
+    /// controller as lost, which removes it from the ISR and from leadership. It then fetches the corrupt part again.
+    /// The last in-sync replica keeps its data, and so does an eligible leader replica (KIP-966). Returns whether
+    /// another replica can serve the partition.
     pub fn damaged(&self, partition: &Arc<Partition>) -> bool {
         let (topic_id, index) = partition.key();
         let image = self.metadata.image();
@@ -241,7 +247,8 @@ impl Broker {
         } else if state.leader != BrokerId::NONE && partition.is_broken() && partition.reopen() {
             self.replicas.note_cut(partition);
             self.replication.leave((topic_id, index));
-            // As the partition knows it: newer metadata may be on its way there, and tells of its leader itself.
+            // Use the partition's view of the leader. Newer metadata may not have been applied yet, and will set the
+            // leader when it is.
             let (leader, epoch) = partition.leader();
             if leader != BrokerId::NONE && leader != self.id {
                 self.replication.follow(partition, leader, epoch);
@@ -250,8 +257,9 @@ impl Broker {
         has_other
     }
 
-    /// Has the controller take a replica out of the in-sync set, and the lead, that has no room for records, if another one
-    /// in sync may have it. It is told where the replica lies when that is done, and has it back once it has caught up.
+    /// Asks the controller to remove a replica that is out of disk space from the ISR and from leadership, if another
+    /// in-sync replica is active. Afterwards the replica's directory is reported again, and it rejoins the ISR once it
+    /// has caught up.
     pub fn hand_over(&self, (topic_id, index): ReplicaKey) {
         let image = self.metadata.image();
         let Some(state) = image.topic_by_id(topic_id).and_then(|topic| topic.partition(index)) else { return };
@@ -260,8 +268,8 @@ impl Broker {
         }
     }
 
-    /// Begins, or ends, to coordinate what a partition of an internal topic keeps. `leads` is the epoch in which this broker
-    /// leads it.
+    /// Starts or stops acting as coordinator for a partition of an internal topic. `leader_epoch` is set if this broker
+    /// is its leader.
     fn coordinate(&self, topic: &str, partition: i32, leads: Option<LeaderEpoch>) {
         match (topic, leads) {
             (OFFSETS_TOPIC, Some(epoch)) => self.groups.engine().on_leadership(partition, epoch),
@@ -272,7 +280,7 @@ impl Broker {
         }
     }
 
-    /// Brings the partitions of this broker to what a new image says.
+    /// Applies a metadata update to this broker's partitions.
     pub fn apply(&self, update: &MetadataUpdate) {
         let of_brokers = [ConfigResource::all_brokers(), ConfigResource::broker(self.id)];
         let has_new_defaults = of_brokers.iter().any(|resource| update.changes.configs.contains(resource));
@@ -298,7 +306,7 @@ impl Broker {
             .into_iter()
             .for_each(|count| self.transactions.engine().set_partition_count(count));
         self.transactions.set_level(&self.in_force.load(), update.new.features().level(TRANSACTION_FEATURE));
-        // Before anything is followed: a bound on replication holds from the first fetch on.
+        // Apply configs before starting fetchers, so that replication throttles apply from the first fetch.
         let lower_min_isr = self.configure(update, has_new_defaults, &mut config_of);
         for change in update.changes.for_broker(self.id, &update.old, &update.new) {
             match change {
@@ -320,7 +328,7 @@ impl Broker {
                     self.coordinate(topic.as_str(), partition, None);
                     self.replication.leave((topic_id, partition));
                     self.directories.forget((topic_id, partition));
-                    // Also what was reassigned to others: a replica that is none any more takes no room.
+                    // Also delete the log of a replica that was reassigned to other brokers, to free its space.
                     self.replicas.remove(topic_id, partition, true);
                 }
             }
@@ -328,8 +336,9 @@ impl Broker {
         for (partition, config) in lower_min_isr {
             partition.configure(config);
         }
-        // Also those of which this broker had no replica: groups that it coordinates may have read them. What a start replays
-        // is over: offsets that were stored without their topic's id may be of the one that has the name now.
+        // Include topics that had no replica here, because groups coordinated here may have consumed them. Skip
+        // deletions replayed at startup: offsets stored without a topic id may belong to a newer topic with the same
+        // name.
         let deleted = update.changes.deleted_topics(&update.old, &update.new);
         if !deleted.is_empty() && self.replicas.has_started() {
             self.groups.on_topics_deleted(deleted);
@@ -373,7 +382,7 @@ impl Broker {
 }
 
 impl Broker {
-    /// Has a partition follow its leader, if there is one and it is another broker.
+    /// Starts fetching from a partition's leader if that is another broker, and stops fetching otherwise.
     fn set_source(&self, topic_id: Uuid, partition: i32, state: &PartitionImage) {
         let leads_or_waits = state.leader == self.id || state.leader == BrokerId::NONE;
         match self.replicas.by_id(topic_id, partition) {
@@ -384,8 +393,8 @@ impl Broker {
         }
     }
 
-    /// A log that could not be opened may be made anew once this replica is not in sync any more. All of it is read for
-    /// that, and nobody waits here for so long.
+    /// Schedules another attempt to open a log that failed to open. It can be rebuilt once this replica has left the
+    /// ISR. That reads the whole log, so it runs in the background.
     fn look_after_broken(&self, topic_id: Uuid, partition: i32) {
         if let Ok(broken) = self.replicas.by_id(topic_id, partition)
             && broken.is_broken()
@@ -394,7 +403,7 @@ impl Broker {
         }
     }
 
-    /// Puts in force what the settings say of the log directories, for this broker or for all.
+    /// Applies the log directory configs, set either for this broker or as cluster-wide defaults.
     pub fn configure_directories(&self, image: &MetadataImage) {
         let of = |resource, name: &str| image.config(&resource).and_then(|all| all.get(name).cloned());
         let dynamic =
@@ -409,7 +418,7 @@ impl Broker {
         self.replicas.dirs().cordon(&cordoned);
     }
 
-    /// Tells leaders of followers that were fenced, or are back.
+    /// Notifies partition leaders of brokers that were fenced or unfenced.
     fn tell_of_brokers(&self, update: &MetadataUpdate) {
         let others: Vec<_> = update.changes.brokers.iter().filter(|id| **id != self.id).collect();
         if others.is_empty() {
@@ -431,7 +440,7 @@ fn standing(image: &MetadataImage, id: BrokerId) -> ReplicaEligibility {
     })
 }
 
-/// Whether a broker leads a partition that nobody else has, elected although its records are lost.
+/// Returns whether the broker is the only replica of a partition and was elected leader although its records are lost.
 fn leads_anew(state: &PartitionImage, id: BrokerId) -> bool {
     state.leader == id && state.recovery == RecoveryState::Recovering && *state.replicas == [id]
 }

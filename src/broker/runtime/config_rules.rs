@@ -1,4 +1,4 @@
-//! The controller's rules of configuration, read from the table of settings.
+//! Config validation for the controller, based on the config table.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -15,7 +15,7 @@ use logbus_state::controller::{ConfigRules, Refusal};
 use logbus_state::metadata::{ConfigKind, ConfigResource, MetadataImage};
 use logbus_wire::messages::create_topics::CreatableTopicConfigs;
 
-/// The rules of the table, with this node's properties file below the dynamic settings.
+/// Validation rules from the config table. Dynamic configs are layered over this node's properties file.
 #[derive(Debug)]
 pub struct TableRules {
     config: BrokerConfig,
@@ -23,7 +23,8 @@ pub struct TableRules {
     laid: Mutex<Option<Laid>>,
 }
 
-/// The settings as they were last laid over each other, and what they were made from: a request may ask a thousand times.
+/// The last merged config and the dynamic configs that it was built from. Cached because one request may need it
+/// thousands of times.
 #[derive(Debug)]
 struct Laid {
     from: [Option<Arc<Settings>>; 2],
@@ -39,10 +40,10 @@ pub(crate) fn scope_of(kind: ConfigKind) -> Scope {
     }
 }
 
-/// Settings by name, as the image has them.
+/// Config values by name, as stored in the metadata image.
 type Settings = BTreeMap<String, String>;
 
-/// A dynamic setting that does not hold, and why.
+/// The name of a dynamic config that was ignored, and its validation error.
 pub(crate) type Dropped = (String, ConfigError);
 
 fn pairs(settings: &Settings) -> impl Iterator<Item = (&str, &str)> {
@@ -53,13 +54,13 @@ fn set_on(image: &MetadataImage, resource: &ConfigResource) -> Settings {
     image.config(resource).map_or_else(Settings::new, |settings| (**settings).clone())
 }
 
-/// A broker's settings with what the image sets dynamically laid over them.
+/// Returns a broker's config overlaid with the dynamic configs of an image.
 pub(crate) fn with_dynamic(config: &BrokerConfig, image: &MetadataImage, node: BrokerId) -> BrokerConfig {
     in_force(config, image, node).0
 }
 
-/// The same, and the dynamic settings that were left out: an earlier release may have taken what this one refuses, and one
-/// such setting must not cost the others.
+/// Like [`with_dynamic`], but also returns the dynamic configs that were ignored. An earlier release may have accepted
+/// a value that this one rejects, and that must not invalidate the other configs.
 pub(crate) fn in_force(config: &BrokerConfig, image: &MetadataImage, node: BrokerId) -> (BrokerConfig, Vec<Dropped>) {
     let (all, own) = (set_on(image, &ConfigResource::all_brokers()), set_on(image, &ConfigResource::broker(node)));
     if all.is_empty() && own.is_empty() {
@@ -69,12 +70,12 @@ pub(crate) fn in_force(config: &BrokerConfig, image: &MetadataImage, node: Broke
     (lay(config, &kept).unwrap_or_else(|_| config.clone()), dropped)
 }
 
-/// The cluster's dynamic settings, and the broker's own over them.
+/// Overlays the cluster-wide dynamic configs, then the per-broker ones.
 fn lay(config: &BrokerConfig, [all, own]: &[Settings; 2]) -> Result<BrokerConfig, ConfigError> {
     config.with_dynamic(pairs(all), pairs(own))
 }
 
-/// Those of the settings that hold together, and the others.
+/// Splits dynamic configs into those that are valid together and those that must be ignored.
 fn fitting(config: &BrokerConfig, settings: [Settings; 2]) -> ([Settings; 2], Vec<Dropped>) {
     if lay(config, &settings).is_ok() {
         return (settings, Vec::new());
@@ -96,7 +97,7 @@ fn fitting(config: &BrokerConfig, settings: [Settings; 2]) -> ([Settings; 2], Ve
 }
 
 impl TableRules {
-    /// Rules with this node's settings.
+    /// Creates the rules from this node's config.
     pub fn new(config: BrokerConfig) -> Arc<TableRules> {
         let node_id = config.node_id();
         Arc::new(TableRules { config, node_id, laid: Mutex::default() })
@@ -131,7 +132,8 @@ fn refusal(kind: ConfigKind, why: &ConfigRefusal) -> Refusal {
     Refusal::new(code, why.to_string())
 }
 
-/// Checks what changes of a node's settings: what is set already was taken once, and must not stand in the way of the rest.
+/// Validates the changed values of a broker config. Unchanged values were accepted earlier and must not block the
+/// change.
 fn check_broker(
     config: &BrokerConfig,
     image: &MetadataImage,
@@ -157,7 +159,7 @@ fn check_broker(
     if for_all && !config.has_role(Role::Broker) {
         new.retain(|_, value| !has_placeholder(value));
     }
-    // Only the node itself knows the file below its own settings; it has checked them when it was asked.
+    // Only the target node knows its properties file. It validated the change when it received the request.
     if new.is_empty() || !(for_all || *resource == ConfigResource::broker(node)) {
         return Ok(());
     }
@@ -169,7 +171,7 @@ fn check_broker(
     lay(config, &kept).map(drop).map_err(bad)
 }
 
-/// Checks a topic's settings over those of the broker.
+/// Validates a topic's configs on top of the broker's defaults.
 fn check_topic(
     config: &BrokerConfig,
     image: &MetadataImage,
@@ -180,7 +182,7 @@ fn check_topic(
     validate_topic_configs(config, pairs(values))?;
     let asks =
         |settings: &Settings| settings.get(REMOTE).is_some_and(|value| value.trim().eq_ignore_ascii_case("true"));
-    // There is no other tier. One that was asked for before this was refused changes nothing, and may stay.
+    // Tiered storage is not supported. A value set before this check existed has no effect and may stay.
     if asks(values) && !asks(&set_on(image, resource)) { Err(ConfigRefusal::NoRemoteStorage) } else { Ok(()) }
 }
 
@@ -265,7 +267,7 @@ mod tests {
     }
 
     #[test]
-    fn the_table_settles_what_is_a_list_and_what_holds_by_default() {
+    fn list_types_and_defaults_come_from_the_config_table() {
         let rules = TableRules::new(BrokerConfig::standalone());
         assert!(rules.is_list(ConfigKind::Topic, "cleanup.policy"));
         assert!(!rules.is_list(ConfigKind::Topic, "retention.ms"));
@@ -275,7 +277,7 @@ mod tests {
     }
 
     #[test]
-    fn refusals_carry_kafkas_codes() {
+    fn validation_errors_use_kafkas_error_codes() {
         let rules = TableRules::new(BrokerConfig::standalone());
         let image = MetadataImage::default();
         let code = |resource: ConfigResource, name: &str, value: &str| {
@@ -308,7 +310,7 @@ mod tests {
     }
 
     #[test]
-    fn a_change_that_would_delete_everything_is_refused_for_all_brokers_and_for_one() {
+    fn rejects_zero_retention_as_cluster_default_and_per_broker() {
         let rules = TableRules::new(BrokerConfig::standalone());
         for resource in [ConfigResource::all_brokers(), ConfigResource::broker(BrokerId(1))] {
             let said = |name: &str, value: &str| {
@@ -323,7 +325,7 @@ mod tests {
     }
 
     #[test]
-    fn the_brokers_own_dynamic_setting_goes_before_that_of_all_and_both_before_the_file() {
+    fn per_broker_config_overrides_cluster_default_which_overrides_the_file() {
         let all = |value| (ConfigResource::all_brokers(), "min.insync.replicas", value);
         let own = |value| (ConfigResource::broker(BrokerId(1)), "min.insync.replicas", value);
         let file = Properties::parse_str("min.insync.replicas=4");
@@ -334,7 +336,7 @@ mod tests {
     }
 
     #[test]
-    fn a_setting_that_an_earlier_release_took_costs_no_other_and_hinders_no_change() {
+    fn invalid_stored_config_does_not_affect_other_configs_or_block_changes() {
         let all = ConfigResource::all_brokers();
         let image = image(&[(all.clone(), "log.retention.ms", "0"), (all.clone(), "min.insync.replicas", "2")]);
         let (config, dropped) = in_force(&BrokerConfig::standalone(), &image, BrokerId(1));

@@ -1,4 +1,5 @@
-//! The active controller: one task that decides, in order, and holds each answer until its records are committed.
+//! The active controller: a single task that processes commands in order and delays each response until its records are
+//! committed.
 
 mod acls;
 mod activation;
@@ -35,40 +36,40 @@ use logbus_wire::records::metadata::{
     BeginTransactionRecord, EndTransactionRecord, MetadataRecord, NoOpRecord, RegisterControllerRecord,
 };
 
-/// What the controller must know beside the log.
+/// The controller's configuration.
 #[derive(Clone, Debug, PartialEq)]
 pub struct ControllerSettings {
     /// The cluster's id.
     pub cluster_id: String,
-    /// Where `bootstrap.checkpoint` may lie (`metadata.log.dir`).
+    /// The directory that may contain `bootstrap.checkpoint` (`metadata.log.dir`).
     pub metadata_dir: PathBuf,
-    /// This controller's registration, written when it first leads.
+    /// This controller's registration, written when it first becomes active.
     pub registration: RegisterControllerRecord,
-    /// Fallbacks of requests.
+    /// Defaults for values that requests omit.
     pub defaults: Defaults,
     /// `broker.session.timeout.ms`.
     pub session_timeout_ms: i64,
 }
 
-/// An answer, and the offset up to which this node's image must have come for the client to see it.
+/// A response, and the metadata offset that this node's image must reach before the client can see the change.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Answered<A> {
-    /// The answer.
+    /// The response.
     pub answer: A,
-    /// Where the last of its records stands; the image is at least there when this is returned.
+    /// The offset of the command's last record. The image has reached it by the time this is returned.
     pub offset: Offset,
 }
 
 type Job = Box<dyn FnOnce(&mut Desk) + Send>;
 
-/// How long the controller's commands take.
+/// Latencies of controller commands.
 #[derive(Debug, Default)]
 pub struct ControllerTimes {
-    /// Waiting for their turn.
+    /// Time spent in the queue.
     pub queue: Durations,
-    /// Being decided.
+    /// Processing time.
     pub decision: Durations,
-    /// From the proposal of records to their commit.
+    /// Time from proposing records to their commit.
     pub commit: Durations,
 }
 
@@ -91,7 +92,7 @@ impl std::fmt::Debug for Controller {
 }
 
 impl Controller {
-    /// Starts the controller's task. It decides whenever this node leads the quorum.
+    /// Starts the controller task. It is active whenever this node is the quorum leader.
     pub fn start(
         settings: ControllerSettings,
         rules: Arc<dyn ConfigRules>,
@@ -120,22 +121,23 @@ impl Controller {
         (Controller { jobs, metadata, quorum, times, node_id, heartbeat_wait }, task)
     }
 
-    /// The node that this controller runs on.
+    /// Returns the id of the node that this controller runs on.
     pub const fn node_id(&self) -> BrokerId {
         self.node_id
     }
 
-    /// The quorum behind the controller.
+    /// Returns the metadata quorum.
     pub fn quorum(&self) -> &Arc<dyn Quorum> {
         &self.quorum
     }
 
-    /// How long its commands have taken.
+    /// Returns the command latencies.
     pub fn times(&self) -> &ControllerTimes {
         &self.times
     }
 
-    /// Decides by `decide`, and answers once what it decided is committed and in this node's image.
+    /// Runs `decide` on the controller task, and returns once its records are committed and applied to this node's
+    /// image.
     async fn decide<A: Send + 'static>(
         &self,
         decide: impl FnOnce(&mut Active, TimestampMs) -> Result<Decision<A>, Refusal> + Send + 'static,
@@ -154,10 +156,10 @@ impl Controller {
         Ok(answered)
     }
 
-    /// Decides changes of configuration; one result for each.
+    /// Alters configs and returns one result per change.
     ///
     /// # Errors
-    /// `NOT_CONTROLLER` when another node must decide; every other refusal is in the answer.
+    /// `NOT_CONTROLLER` if this node is not the active controller. Other errors are in the response.
     pub async fn alter_configs(
         &self,
         changes: Vec<AlterConfigs>,
@@ -166,7 +168,7 @@ impl Controller {
         self.decide(move |active, _| Ok(alter_configs(&active.ctx(), &changes, validate_only))).await
     }
 
-    /// Gives a broker a block of producer ids.
+    /// Allocates a block of producer ids to a broker.
     ///
     /// # Errors
     /// `NOT_CONTROLLER`, `STALE_BROKER_EPOCH`, `BROKER_ID_NOT_REGISTERED`.
@@ -174,10 +176,10 @@ impl Controller {
         self.decide(move |active, _| allocate_producer_ids(&active.ctx(), broker, epoch)).await.map(|a| a.answer)
     }
 
-    /// Registers a broker; the answer is its epoch.
+    /// Registers a broker and returns its broker epoch.
     ///
     /// # Errors
-    /// `NOT_CONTROLLER` and what registration refuses.
+    /// `NOT_CONTROLLER`, or the reason that the registration was rejected.
     pub async fn register_broker(&self, request: BrokerRegistrationRequest) -> Result<i64, Refusal> {
         let decided = self.decide(move |active, now| {
             let id = BrokerId(request.broker_id);
@@ -191,7 +193,7 @@ impl Controller {
         decided.await.map(|a| a.answer)
     }
 
-    /// Takes a broker's heartbeat.
+    /// Handles a broker heartbeat.
     ///
     /// # Errors
     /// `NOT_CONTROLLER`, `STALE_BROKER_EPOCH`, `BROKER_ID_NOT_REGISTERED`.
@@ -215,7 +217,7 @@ impl Controller {
         }
     }
 
-    /// Forgets a broker.
+    /// Unregisters a broker.
     ///
     /// # Errors
     /// `NOT_CONTROLLER`, `BROKER_ID_NOT_REGISTERED`.
@@ -245,10 +247,10 @@ fn not_controller(leader: Option<BrokerId>) -> Refusal {
     Refusal::new(ErrorCode::NotController, text)
 }
 
-/// A command's records as the log holds them: more than one stand between transaction markers.
+/// Returns a command's records as they are written to the log: multiple records are wrapped in a metadata transaction.
 ///
 /// With `padded`, a NoOpRecord goes first. A snapshot may end before any command, and Apache Kafka's controller cannot
-/// start from a snapshot that a BeginTransactionRecord follows directly.
+/// start from a snapshot that is directly followed by a BeginTransactionRecord.
 fn wrapped(records: Vec<MetadataRecord>, padded: bool) -> impl Iterator<Item = MetadataRecord> {
     let many = records.len() > 1;
     let begin = many.then(|| MetadataRecord::BeginTransactionRecord(BeginTransactionRecord::default()));

@@ -1,7 +1,7 @@
-//! The way to the active controller, wherever it is: decided in this process, or sent to the node that leads the quorum.
+//! The channel to the active controller. A request is handled in this process or sent to the quorum leader.
 //!
-//! What clients ask travels in an Envelope (KIP-590); what the broker itself asks goes as it is. Either is tried again
-//! while nobody, or somebody else, leads.
+//! Client requests are forwarded in an Envelope (KIP-590), and the broker's own requests are sent directly. Both are
+//! retried while there is no leader or the leader changes.
 
 mod absence;
 mod enrol;
@@ -35,26 +35,26 @@ pub use envelope::{EnvelopeError, Enveloped, enclose, sender};
 pub use forwarded::Forwarded;
 pub use own_vote::OwnVote;
 
-/// How long the controller may take to decide a client's request.
+/// Timeout for a client request forwarded to the controller.
 const DECISION: Duration = Duration::from_secs(30);
-/// Once nobody is known to lead, what is under way at the last one that did gets so much more time.
+/// Extra time that in-flight requests to the previous leader get once there is no known leader.
 const LAST_WORD: Duration = Duration::from_secs(1);
-/// Pause before asking again where nothing tells that asking helps.
+/// Backoff before a retry, unless leadership changes first.
 const PAUSE: Duration = Duration::from_millis(20);
 
-/// A decision under way.
+/// The future of a controller response.
 pub type Deciding<A> = Pin<Box<dyn Future<Output = Result<Answered<A>, Refusal>> + Send>>;
 
-/// How a request reaches a controller elsewhere.
+/// How a request is sent to a remote controller.
 #[derive(Clone, Copy)]
 enum Manner<'a> {
-    /// In an Envelope, on behalf of a client, as it is in that version at most.
+    /// In an Envelope on behalf of a client, with a maximum request version.
     Forwarded(&'a Origin, i16),
-    /// As it is, on behalf of this broker.
+    /// Directly, on behalf of this broker.
     Own,
 }
 
-/// A handle on whichever controller is active. Cloning it is cheap.
+/// A handle to the active controller. Cloning it is cheap.
 #[derive(Clone)]
 pub struct ControllerLink {
     inner: Arc<Inner>,
@@ -76,7 +76,7 @@ impl std::fmt::Debug for ControllerLink {
     }
 }
 
-/// Where the active controller is.
+/// The location of the active controller.
 enum Seat {
     Here(Controller),
     At(BrokerId, String),
@@ -87,13 +87,15 @@ fn unavailable(why: impl Into<String>) -> Refusal {
     Refusal::new(ErrorCode::NotController, why)
 }
 
-/// A connection that fails says nothing of whether the request was decided, as with any Kafka client.
+/// Maps a connection failure to a retriable error. As with any Kafka client, the request may or may not have been
+/// processed.
 fn lost(address: &str, why: &ClientError) -> Refusal {
-    unavailable(format!("The controller at {address} did not answer: {why}"))
+    unavailable(format!("The controller at {address} did not respond: {why}"))
 }
 
 impl ControllerLink {
-    /// A link; `local` is this process' own controller, if it has that role. One answer takes at most `timeout`.
+    /// Creates a link. `local` is the controller of this process, if it has that role. `timeout` applies to each
+    /// request.
     pub fn new(
         local: Option<Controller>,
         quorum: Arc<dyn Quorum>,
@@ -112,17 +114,17 @@ impl ControllerLink {
         ControllerLink { inner: Arc::new(Inner { local, quorum, client, connection, heartbeat_connection, absence }) }
     }
 
-    /// This process' own controller.
+    /// Returns the controller of this process, if it has that role.
     pub fn local(&self) -> Option<&Controller> {
         self.inner.local.as_ref()
     }
 
-    /// The quorum, as this node knows it.
+    /// Returns this node's view of the quorum.
     pub fn quorum(&self) -> &Arc<dyn Quorum> {
         &self.inner.quorum
     }
 
-    /// Every change of who leads.
+    /// Subscribes to changes of quorum leadership.
     pub fn leadership(&self) -> watch::Receiver<Leadership> {
         self.inner.quorum.leadership()
     }
@@ -131,7 +133,7 @@ impl ControllerLink {
         let now = *self.inner.quorum.leadership().borrow();
         match (&self.inner.local, self.inner.quorum.leader_endpoint(&Toward::Controllers.end())) {
             (Some(local), _) if now.active => Seat::Here(local.clone()),
-            // This node leads and is not ready to decide yet.
+            // This node is the quorum leader but is not active yet.
             (Some(local), Some((id, _))) if local.node_id() == id => Seat::Nowhere,
             (_, Some((id, address))) => Seat::At(id, address),
             (_, None) => Seat::Nowhere,
@@ -151,8 +153,8 @@ impl ControllerLink {
         })
     }
 
-    /// Has a request decided: `here` by this process' controller, else at the one that leads. `code` is the error that
-    /// an answer carries as a whole. Tried again until `patience` ends.
+    /// Sends a request to the active controller, calling `handle_local` if that is in this process. `code` extracts the
+    /// top-level error code of a response. Retries until `timeout` expires.
     async fn ask<R, H, C>(
         &self,
         manner: Manner<'_>,
@@ -179,7 +181,7 @@ impl ControllerLink {
                 }
                 Seat::At(id, address) => match self.while_leads(id, self.send(manner, &address, &request)).await {
                     Ok(answer) if code(&answer) == ErrorCode::NotController.code() => {
-                        unavailable(format!("Node {id} is not the active controller any more."))
+                        unavailable(format!("Node {id} is no longer the active controller."))
                     }
                     Ok(answer) => return Ok(Answered { answer, offset: Offset::NONE }),
                     Err(refusal) if refusal.code == ErrorCode::NotController => refusal,
@@ -191,7 +193,7 @@ impl ControllerLink {
         }
     }
 
-    /// Waits until it is worth asking again, or gives up with the last refusal.
+    /// Waits before a retry, or returns the last error if the deadline has passed.
     async fn pause(
         &self,
         manner: Manner<'_>,
@@ -209,8 +211,8 @@ impl ControllerLink {
         }
     }
 
-    /// Gives up on an answer when the one who owes it leads no more: it may hang, or have lost the others, and would then
-    /// never answer.
+    /// Waits for a response, but gives up when the node loses leadership. It may be hung or partitioned, and then would
+    /// never respond.
     async fn while_leads<A>(
         &self,
         id: BrokerId,
@@ -223,7 +225,7 @@ impl ControllerLink {
         }
     }
 
-    /// Resolves when a node leads no more. Boxed, so that it is compiled once and not into every kind of request.
+    /// Resolves when a node loses leadership. Boxed so that it is compiled once rather than for every request type.
     fn deposed(&self, id: BrokerId) -> Work<'_, Refusal> {
         Box::pin(async move {
             let mut leadership = self.leadership();
@@ -254,7 +256,7 @@ impl ControllerLink {
                     return Err(Refusal::bare(ErrorCode::from_code(answer.error_code)));
                 }
                 envelope::unwrap::<R>(answer, version)
-                    .map_err(|e| unavailable(format!("The controller at {address} gave a malformed answer: {e}")))
+                    .map_err(|e| unavailable(format!("The controller at {address} sent a malformed response: {e}")))
             }
         }
     }

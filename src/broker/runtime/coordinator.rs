@@ -1,7 +1,8 @@
-//! Runs a coordinator's machine ([`Machine`]) on the partitions of its internal topic that this broker leads: loads it from
-//! the log, writes for it, keeps its time, and ends it with the leadership.
+//! The coordinator runtime. It runs a state machine ([`Machine`]) for each partition of an internal topic that this
+//! broker leads: it loads the state from the log, writes its records, runs its timers, and unloads it when leadership
+//! is lost.
 //!
-//! What to do is decided in the machine. The partitions themselves are reached through [`CoordinatorLog`].
+//! All decisions are made in the state machine. The partitions are accessed through [`CoordinatorLog`].
 
 mod clock;
 mod engine;
@@ -28,20 +29,20 @@ pub use partition_log::PartitionLog;
 #[cfg(test)]
 pub(crate) use memory::MemoryLog;
 
-/// A machine whose records have a form on disk.
+/// A state machine whose records are stored in an internal topic.
 pub trait Persisted: Machine {
-    /// The internal topic that holds them.
+    /// The internal topic that stores the records.
     const TOPIC: &'static str;
 
-    /// Key and value of a record; no value is a tombstone.
+    /// Returns the key and value of a record. A missing value is a tombstone.
     fn encode(record: &Self::Record) -> (Bytes, Option<Bytes>);
 
-    /// Reads a record. None if its key is of a type that this machine does not keep.
+    /// Decodes a record. Returns `None` if this state machine does not handle its key type.
     ///
     /// # Errors
-    /// [`DecodeError`] where it is not what its type says.
+    /// [`DecodeError`] if the record is malformed.
     fn decode(key: &[u8], value: Option<&[u8]>) -> Result<Option<Self::Record>, DecodeError>;
 
-    /// Logs the events that the machine has recorded since the last call.
+    /// Logs the events that the state machine has recorded since the last call.
     fn log_events(&mut self) {}
 }

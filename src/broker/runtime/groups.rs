@@ -1,10 +1,12 @@
-//! The group coordinator: the machine of `state::groups` on the partitions of `__consumer_offsets`.
+//! The group coordinator: the `state::groups` state machine, running on the partitions of `__consumer_offsets`.
 //!
-//! The whole way: gate → `api/offsets` → `runtime/groups` puts it in the words of `state/groups` →
-//! `runtime/coordinator` hands it to the machine that leads the group's partition of `__consumer_offsets`: what it
-//! decides is written together with what others wait for, comes back through `apply` once it is committed, and only
-//! then is answered. Whatever keeps its state in an internal topic is a `Machine` (`state/coordinator`) on that engine,
-//! which loads it, keeps its time and ends it with the leadership.
+//! A request passes from the request pipeline to `api/offsets`, and `runtime/groups` converts it to a `state/groups`
+//! command. `runtime/coordinator` submits that to the state machine of the group's `__consumer_offsets` partition. The
+//! resulting records are batched with other pending writes and applied through `apply` once committed; only then is the
+//! response sent.
+//!
+//! Every component that stores its state in an internal topic is a `Machine` (`state/coordinator`) on that engine,
+//! which loads it, runs its timers and unloads it when leadership is lost.
 
 mod codec;
 mod coordinator;

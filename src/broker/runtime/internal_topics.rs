@@ -1,10 +1,10 @@
-//! The topics in which coordinators keep their state: how each is created (`AutoTopicCreationManager`).
+//! Definitions of the internal topics in which coordinators store their state (`AutoTopicCreationManager`).
 
 use logbus_config::BrokerConfig;
 use logbus_model::{OFFSETS_TOPIC, TRANSACTIONS_TOPIC};
 use logbus_wire::messages::create_topics::{CreatableTopic, CreatableTopicConfig};
 
-/// What creates an internal topic of this name; none where a coordinator's topic is not meant.
+/// Returns the definition used to create the internal topic `name`, or `None` if it is not a coordinator's topic.
 pub fn spec(name: &str, config: &BrokerConfig) -> Option<CreatableTopic> {
     let set = |name: &str, value: &str| CreatableTopicConfig { name: name.to_owned(), value: Some(value.to_owned()) };
     let topic = |partitions: i32, replicas: i32, configs: Vec<CreatableTopicConfig>| CreatableTopic {

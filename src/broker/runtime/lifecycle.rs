@@ -1,4 +1,4 @@
-//! This broker's life in the cluster: it registers, is unfenced, stays in touch, and goes in good order.
+//! The broker lifecycle: registration, unfencing, heartbeats and controlled shutdown.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};
@@ -15,27 +15,27 @@ use logbus_state::controller::Refusal;
 use logbus_wire::messages::broker_heartbeat::BrokerHeartbeatRequest;
 use logbus_wire::messages::broker_registration::BrokerRegistrationRequest;
 
-/// Where a broker stands.
+/// The lifecycle state of a broker.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum BrokerState {
-    /// Registered or not yet; it serves no partition.
+    /// Not registered yet, or fenced. The broker serves no partitions.
     Starting,
-    /// Unfenced: it leads and serves.
+    /// Unfenced. The broker can lead partitions and serve clients.
     Running,
-    /// The controller let it go: it may close its logs and stop.
+    /// Controlled shutdown is complete. The broker may close its logs and stop.
     MayStop,
 }
 
-/// How a broker keeps in touch.
+/// Config for registration and heartbeats.
 #[derive(Clone, Debug)]
 pub struct LifecycleSettings {
     /// `broker.heartbeat.interval.ms`.
     pub heartbeat_interval: Duration,
-    /// What it registers with.
+    /// The registration request.
     pub registration: BrokerRegistrationRequest,
 }
 
-/// This broker's registration, kept up by a task.
+/// This broker's registration with the controller, maintained by a background task.
 #[derive(Debug)]
 pub struct Lifecycle {
     id: BrokerId,
@@ -43,12 +43,12 @@ pub struct Lifecycle {
     state: watch::Sender<BrokerState>,
     stop: AtomicBool,
     wake: Notify,
-    /// Where directories may fail; none in tests.
+    /// The source of log directory failures. `None` in tests.
     replicas: Option<Arc<Replicas>>,
 }
 
 impl Lifecycle {
-    /// Begins to register; the task ends when the broker may stop.
+    /// Starts registration and heartbeats. The task ends when controlled shutdown completes.
     pub fn start(
         settings: LifecycleSettings,
         controller: ControllerLink,
@@ -67,17 +67,18 @@ impl Lifecycle {
         (lifecycle, task)
     }
 
-    /// The epoch under which the broker is registered, -1 before it is.
+    /// Returns the broker epoch, or -1 before registration.
     pub fn epoch(&self) -> i64 {
         self.epoch.load(Ordering::Acquire)
     }
 
-    /// Where it stands, and every change.
+    /// Subscribes to the broker's state.
     pub fn state(&self) -> watch::Receiver<BrokerState> {
         self.state.subscribe()
     }
 
-    /// Asks the controller to move leaderships away, and waits until the broker may stop. The caller bounds the wait.
+    /// Starts controlled shutdown, in which the controller moves partition leadership away, and waits for it to
+    /// complete. The caller applies a timeout.
     pub async fn leave(&self) {
         self.stop.store(true, Ordering::Release);
         self.wake.notify_one();
@@ -92,22 +93,25 @@ impl Lifecycle {
     ) {
         let mut leadership = controller.leadership();
         loop {
-            // Nobody to talk to before there is a controller.
+            // Wait until there is a controller.
             if leadership.wait_for(|now| now.leader.is_some()).await.is_err() {
                 return;
             }
             let pause = match self.once(&settings, &controller, &metadata).await {
                 Ok(true) => return,
-                // Until unfenced every step follows the one before at once.
+                // Skip the heartbeat interval until the broker is unfenced.
                 Ok(false) if *self.state.borrow() == BrokerState::Starting => Duration::from_millis(1),
                 Ok(false) if self.stop.load(Ordering::Acquire) => Duration::from_millis(10),
                 Ok(false) => settings.heartbeat_interval,
                 Err(refusal) => {
-                    // The controller takes over a moment after the quorum says so: ask again soon.
+                    // The controller becomes active shortly after the quorum elects it, so retry soon.
                     if refusal.code == ErrorCode::NotController {
                         Duration::from_millis(10)
                     } else {
-                        tracing::warn!("the controller refused this broker: {}", refusal.text());
+                        tracing::warn!(
+                            "the active controller rejected this broker's registration or heartbeat: {}",
+                            refusal.text()
+                        );
                         Duration::from_millis(500)
                     }
                 }
@@ -115,7 +119,7 @@ impl Lifecycle {
             tokio::select! {
                 () = tokio::time::sleep(pause) => {}
                 () = self.wake.notified() => {}
-                // What lies in a directory that failed must be led elsewhere at once.
+                // Report a failed log directory immediately, so that its partitions get new leaders.
                 () = self.dir_failed() => {}
             }
         }
@@ -128,7 +132,7 @@ impl Lifecycle {
         }
     }
 
-    /// One step. `true` when the broker may stop.
+    /// Registers if necessary and sends one heartbeat. Returns `true` when controlled shutdown is complete.
     async fn once(
         &self,
         settings: &LifecycleSettings,
@@ -138,9 +142,9 @@ impl Lifecycle {
         if self.epoch() < 0 {
             let epoch = controller.register_broker(settings.registration.clone()).await?;
             self.epoch.store(epoch, Ordering::Release);
-            tracing::info!(broker = self.id.get(), epoch, "registered with the controller");
+            tracing::info!(broker = self.id.get(), epoch, "registered with the active controller");
         }
-        // Its own partitions must be open before the broker asks to be let in.
+        // The broker's partitions must be open before it asks to be unfenced.
         let starting = *self.state.borrow() == BrokerState::Starting;
         if starting {
             metadata.wait_served(Offset(self.epoch())).await;
@@ -162,7 +166,8 @@ impl Lifecycle {
         let next = if answer.fenced { BrokerState::Starting } else { BrokerState::Running };
         if *self.state.borrow() != next {
             self.state.send_replace(next);
-            tracing::info!(broker = self.id.get(), state = ?next, "broker changed its state");
+            let fencing = if answer.fenced { "fenced" } else { "unfenced" };
+            tracing::info!(broker = self.id.get(), state = ?next, "broker is {fencing}");
         }
         Ok(false)
     }

@@ -1,7 +1,7 @@
-//! Who may log in at which listener, and how.
+//! Authentication config and credentials for each listener.
 //!
-//! `rules` reads that from the settings, `bearer` judges the tokens of OAUTHBEARER, `passwords` those that come as they are,
-//! `tally` counts logins and writes of those that failed. The exchange with a client is in `api/login`.
+//! `rules` reads the config, `bearer` validates OAUTHBEARER tokens, `passwords` verifies plaintext passwords, and
+//! `stats` counts authentications and logs failures. The SASL exchange with a client is in the `api` layer.
 
 mod bearer;
 mod passwords;
@@ -25,22 +25,22 @@ use logbus_credentials::ScramCredential;
 use logbus_credentials::oauth::TokenChecker;
 use logbus_model::{ScramMechanism, Uuid};
 
-/// Credentials of delegation tokens that are kept: each costs some milliseconds to make.
+/// Maximum number of cached delegation token credentials. Each takes a few milliseconds to derive.
 const MOST_TOKENS: usize = 1024;
 
-/// What logins are checked with.
+/// The config and credentials used to authenticate clients.
 pub struct Logins {
     made: ArcSwap<Made>,
-    /// The keys of identity providers, by listener.
+    /// Token validators with the identity providers' keys, by listener.
     checkers: BTreeMap<String, Arc<TokenChecker>>,
-    /// What becomes of logins.
+    /// Authentication counters and failure logging.
     pub tally: Tally,
-    /// `delegation.token.secret.key`; without, there are no delegation tokens.
+    /// `delegation.token.secret.key`. Delegation tokens are disabled without it.
     token_secret: Option<String>,
     token_credentials: Mutex<BTreeMap<(String, i8), ScramCredential>>,
 }
 
-/// The rules by listener, and the settings that they were made from.
+/// The rules of each listener, and the config that they were built from.
 struct Made {
     from: Option<Arc<BrokerConfig>>,
     rules: BTreeMap<String, Arc<Rules>>,
@@ -53,10 +53,10 @@ impl fmt::Debug for Logins {
 }
 
 impl Logins {
-    /// Those of the settings. Identity providers are asked for their keys.
+    /// Builds the authenticator from the broker config, and fetches the keys of identity providers.
     ///
     /// # Errors
-    /// What is wrong with the settings, or with a provider, in words.
+    /// Returns a message that describes the invalid config or the provider's failure.
     pub async fn begin(config: &BrokerConfig) -> Result<Logins, String> {
         let asks = |protocol| matches!(protocol, SecurityProtocol::SaslPlaintext | SecurityProtocol::SaslSsl);
         let (mut checkers, mut rules) = (BTreeMap::new(), BTreeMap::new());
@@ -79,7 +79,7 @@ impl Logins {
         })
     }
 
-    /// The rules of a listener, with what is set dynamically; none where it takes everybody.
+    /// Returns the rules of a listener, including dynamic configs, or `None` if it does not use SASL.
     pub fn of(&self, in_force: &Arc<BrokerConfig>, listener: &str) -> Option<Arc<Rules>> {
         let made = self.made.load();
         let known = made.rules.get(listener)?;
@@ -103,18 +103,19 @@ impl Logins {
         found
     }
 
-    /// Whether there are delegation tokens.
+    /// Returns whether delegation tokens are enabled.
     pub const fn has_tokens(&self) -> bool {
         self.token_secret.is_some()
     }
 
-    /// The HMAC by which a delegation token is known to those who may use it; none without a secret.
+    /// Returns the HMAC of a delegation token, which its owner and renewers use to identify it. Returns `None` if no
+    /// secret key is set.
     pub fn token_hmac(&self, id: &str) -> Option<Vec<u8>> {
         let secret = self.token_secret.as_ref()?;
         Some(ScramMechanism::Sha512.hmac(secret.as_bytes(), &[id.as_bytes()]))
     }
 
-    /// The credential behind a delegation token, whose password is the text of its HMAC.
+    /// Returns the SCRAM credential of a delegation token. Its password is the base64 text of its HMAC.
     pub fn token_credential(&self, mechanism: ScramMechanism, id: &str) -> Option<ScramCredential> {
         let key = (id.to_owned(), mechanism.code());
         if let Some(known) = self.token_credentials.lock().get(&key) {
@@ -131,7 +132,7 @@ impl Logins {
         Some(made)
     }
 
-    /// The salt and keys of a name that nobody has. All nodes make up the same, also after a restart.
+    /// Returns a decoy credential for a user that does not exist. It is the same on all nodes and across restarts.
     pub fn made_up(
         &self,
         cluster_id: &str,

@@ -1,4 +1,4 @@
-//! The newest metadata for everyone, and each step to it for those who must act on it.
+//! The latest metadata image, and a stream of updates for the components that must act on changes.
 
 use std::sync::Arc;
 
@@ -9,7 +9,7 @@ use tokio::sync::{mpsc, watch};
 use logbus_model::{BrokerId, Offset};
 use logbus_state::metadata::{MetadataImage, MetadataUpdate};
 
-/// Steps from image to image, in order, none left out.
+/// Every metadata update, in order.
 pub type Updates = mpsc::UnboundedReceiver<Arc<MetadataUpdate>>;
 
 /// The published metadata image. Reading it takes no lock.
@@ -23,7 +23,7 @@ pub struct MetadataCache {
 }
 
 impl MetadataCache {
-    /// Begins with an image; an empty one until the first records come.
+    /// Creates a cache with an initial image, which is empty until the first records arrive.
     pub fn new(cluster_id: impl Into<String>, image: MetadataImage) -> Arc<MetadataCache> {
         let offset = image.offset();
         Arc::new(MetadataCache {
@@ -35,37 +35,38 @@ impl MetadataCache {
         })
     }
 
-    /// The cluster's id.
+    /// Returns the cluster id.
     pub fn cluster_id(&self) -> &str {
         &self.cluster_id
     }
 
-    /// The newest image.
+    /// Returns the latest image.
     pub fn image(&self) -> Arc<MetadataImage> {
         self.image.load_full()
     }
 
-    /// The newest image for a short look, cheaper than [`MetadataCache::image`].
+    /// Borrows the latest image briefly. Cheaper than [`MetadataCache::image`].
     pub fn peek(&self) -> arc_swap::Guard<Arc<MetadataImage>> {
         self.image.load()
     }
 
-    /// The cell of the newest image, for those who keep it at hand. Only [`MetadataCache::publish`] may store into it.
+    /// Returns the cell that holds the latest image, for callers that keep a handle to it. Only
+    /// [`MetadataCache::publish`] may store into it.
     pub fn cell(&self) -> Arc<ArcSwap<MetadataImage>> {
         Arc::clone(&self.image)
     }
 
-    /// The newest image and every step from it on.
+    /// Returns the latest image and a receiver for every later update.
     pub fn subscribe(&self) -> (Arc<MetadataImage>, Updates) {
         let (send, receive) = mpsc::unbounded_channel();
         let mut subscribers = self.subscribers.lock();
         subscribers.push(send);
-        // Under the lock that `publish` holds: no step falls between image and channel, and none comes twice.
+        // `publish` holds the same lock, so no update is missed or delivered twice.
         (self.image.load_full(), receive)
     }
 
-    /// Takes the next step, in the order of the log. A step to where the image already is, or was, is passed over: a
-    /// snapshot's image may be offered after the first records behind it.
+    /// Publishes the next update in log order. An update that does not advance the image is ignored, because a
+    /// snapshot's image may arrive after the first records that follow it.
     pub fn publish(&self, update: MetadataUpdate) {
         let update = Arc::new(update);
         let offset = update.new.offset();
@@ -80,7 +81,8 @@ impl MetadataCache {
         self.published.send_replace(offset);
     }
 
-    /// Gives the image that the node started from, before anyone subscribed. An update that came already is newer.
+    /// Sets the image that the node started from, before anything subscribes. Does nothing if a newer update has
+    /// already arrived.
     pub fn seed(&self, image: MetadataImage) {
         let offset = image.offset();
         let _subscribers = self.subscribers.lock();
@@ -90,13 +92,13 @@ impl MetadataCache {
         }
     }
 
-    /// Waits until the image has come to `offset`.
+    /// Waits until the image has reached `offset`.
     pub async fn wait_published(&self, offset: Offset) {
         let _ = self.published.subscribe().wait_for(|at| *at >= offset).await;
     }
 
-    /// Says that this node serves what the image at `offset` makes it serve: its partitions' logs are open. Called by
-    /// the task that carries updates out.
+    /// Records that this node has applied the image at `offset`, so that the logs of its partitions are open. Called by
+    /// the task that applies updates.
     pub fn served_up_to(&self, offset: Offset) {
         self.served.send_if_modified(|at| {
             let moves = *at < offset;
@@ -105,7 +107,7 @@ impl MetadataCache {
         });
     }
 
-    /// Waits until this node serves what the image at `offset` makes it serve.
+    /// Waits until this node has applied the image at `offset`.
     pub async fn wait_served(&self, offset: Offset) {
         let _ = self.served.subscribe().wait_for(|at| *at >= offset).await;
     }
@@ -128,7 +130,7 @@ mod tests {
     use logbus_wire::records::metadata::{MetadataRecord, TopicRecord};
 
     #[tokio::test]
-    async fn a_subscriber_sees_every_step_from_its_image_on() {
+    async fn subscriber_receives_every_update_after_its_image() {
         let cache = MetadataCache::new("cluster", MetadataImage::default());
         let mut loader = MetadataLoader::default();
         let mut step = |n: u128| {
@@ -150,7 +152,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn what_is_served_only_moves_on() {
+    async fn served_offset_never_decreases() {
         let cache = MetadataCache::new("cluster", MetadataImage::default());
         cache.served_up_to(Offset(7));
         cache.served_up_to(Offset(3));

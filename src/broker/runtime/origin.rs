@@ -1,4 +1,4 @@
-//! Where requests come from: what all of one connection have in common.
+//! The origin of a request: the context shared by all requests on a connection.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -6,36 +6,36 @@ use std::sync::Arc;
 use logbus_model::Principal;
 use logbus_wire::api::ApiKey;
 
-/// Which side of a node a listener shows.
+/// The role that a listener serves.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Face {
-    /// The broker's: what clients use.
+    /// A broker listener, used by clients.
     Broker,
-    /// The controller's: what brokers, other controllers and `--bootstrap-controller` use.
+    /// A controller listener, used by brokers, other controllers and `--bootstrap-controller`.
     Controller,
 }
 
-/// Who asks, and through what.
+/// The client that sent a request, and the listener that it connected to.
 #[derive(Clone, Debug)]
 pub struct Origin {
-    /// Who he is.
+    /// The authenticated principal.
     pub principal: Principal,
-    /// The client's name for itself.
+    /// The client id.
     pub client_id: Option<String>,
-    /// Where the client is.
+    /// The client's address.
     pub peer: SocketAddr,
-    /// The listener it came through: answers name brokers by their endpoints of this listener.
+    /// The listener name. Responses give the brokers' endpoints for this listener.
     pub listener: Arc<str>,
-    /// The side of the node that this listener shows.
+    /// The role of the listener.
     pub face: Face,
-    /// Whether the request comes from this process, which nobody has to let in.
+    /// Whether the request comes from this process, and so needs no authentication or authorization.
     pub is_own: bool,
-    /// The API of the request, where the audit trail may want to name it.
+    /// The API of the request, for the audit log.
     pub api: Option<ApiKey>,
 }
 
 impl Origin {
-    /// Notes which API is asked. Requests that are under way keep what they had.
+    /// Sets the API of the current request. Requests already in flight keep their value.
     pub fn names(this: &mut Arc<Origin>, api: ApiKey) {
         if this.api != Some(api) {
             Arc::make_mut(this).api = Some(api);
@@ -44,26 +44,25 @@ impl Origin {
 }
 
 impl Origin {
-    /// Whether quotas may hold back who asks. The controllers' listener is for nodes: a pause there could cost one its place in
-    /// the cluster.
+    /// Returns whether client quotas apply. They do not apply on a controller listener, where throttling could get a
+    /// node fenced.
     pub fn is_client(&self) -> bool {
         !self.is_own && self.face == Face::Broker
     }
 }
 
-/// Whom the controller decides something for.
+/// The client on whose behalf the controller handles a request.
 #[derive(Clone, Debug)]
 pub struct Requester {
-    /// Who he is.
+    /// The authenticated principal.
     pub principal: Principal,
-    /// The client's name for itself, and the version in which it asked; nothing where the cluster asks for itself, which
-    /// no quota holds back.
+    /// The client id and request version. `None` for internal requests, which are exempt from quotas.
     pub client: Option<(String, i16)>,
 }
 
 #[cfg(test)]
 impl Requester {
-    /// The cluster itself.
+    /// Returns the requester of internal requests.
     pub(crate) fn own() -> Requester {
         Requester { principal: Principal::anonymous(), client: None }
     }
@@ -71,7 +70,7 @@ impl Requester {
 
 #[cfg(test)]
 impl Origin {
-    /// A client that did not say who it is.
+    /// Returns an anonymous client.
     pub(crate) fn someone() -> Origin {
         let (principal, peer) = (Principal::anonymous(), ([127, 0, 0, 1], 9).into());
         let (listener, face) = ("PLAINTEXT".into(), Face::Broker);

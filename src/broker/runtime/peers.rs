@@ -1,4 +1,5 @@
-//! Other brokers, for what coordinators and leaders ask of each other, and what this node shows to them.
+//! Connections to other brokers, for requests between coordinators and partition leaders, and the TLS state of this
+//! node's listeners.
 
 pub mod listeners;
 mod pool;
@@ -21,7 +22,7 @@ use logbus_credentials::{Certificate, ListenerTls};
 use logbus_model::{BrokerId, address};
 use logbus_wire::schema::Request;
 
-/// The TLS of this node's listeners, by their names. Each is replaced when its certificate is.
+/// The TLS state of this node's listeners, by name. An entry is replaced when its certificate is reloaded.
 pub type ListenersTls = Vec<(String, Arc<ArcSwap<ListenerTls>>)>;
 
 /// Connections to other brokers.
@@ -36,7 +37,7 @@ pub struct Peers {
 }
 
 impl Peers {
-    /// Nobody was asked yet.
+    /// Creates an instance without any connections.
     pub fn new(config: &BrokerConfig, metadata: Arc<MetadataCache>) -> Peers {
         let timeout = Duration::from_millis(u64::try_from(config.request_timeout_ms()).unwrap_or(0));
         let client = ClientConfig {
@@ -50,31 +51,31 @@ impl Peers {
         Peers { metadata, listener, client, connections: Mutex::default(), shown: OnceLock::new() }
     }
 
-    /// Takes what this node's listeners speak TLS with. Counts once.
+    /// Sets the TLS state of this node's listeners. Only the first call takes effect.
     pub fn show(&self, listeners: ListenersTls) {
         let _ = self.shown.set(listeners);
     }
 
-    /// The certificate that each listener with TLS shows now.
+    /// Returns the current certificate of each TLS listener.
     pub fn certificates(&self) -> Vec<(String, Certificate)> {
         let listeners = self.shown.get().into_iter().flatten();
         listeners.map(|(name, tls)| (name.clone(), tls.load().certificate.clone())).collect()
     }
 
-    /// What a listener of this node speaks TLS with; nothing where it does not.
+    /// Returns the TLS state of one of this node's listeners, or `None` if it does not use TLS.
     pub fn tls_of(&self, listener: &str) -> Option<Arc<ArcSwap<ListenerTls>>> {
         self.shown.get()?.iter().find(|(name, _)| name == listener).map(|(_, tls)| Arc::clone(tls))
     }
 
-    /// How other brokers are to be reached.
+    /// Returns the security settings for connections to other brokers.
     pub fn security(&self) -> Security {
         self.client.security.clone()
     }
 
-    /// Asks a broker.
+    /// Sends a request to a broker.
     ///
     /// # Errors
-    /// When it is not there, or gave no answer.
+    /// Fails if the broker is unreachable or does not respond.
     pub async fn ask<R: Request>(&self, id: BrokerId, request: &R) -> Result<R::Response, ClientError> {
         self.ask_about(id, (), request).await
     }
@@ -92,8 +93,12 @@ impl Peers {
             let endpoint = image.broker(id).and_then(|broker| broker.endpoint(&self.listener));
             endpoint.map(|endpoint| address(&endpoint.host, endpoint.port))
         };
-        let unknown =
-            || ClientError::Unreachable { tried: vec![(format!("broker {id}"), "it has no address".to_owned())] };
+        let unknown = || ClientError::Unreachable {
+            tried: vec![(
+                format!("broker {id}"),
+                "it has no registered endpoint for the inter-broker listener".to_owned(),
+            )],
+        };
         let endpoint = endpoint.ok_or_else(unknown)?;
         let mut hasher = DefaultHasher::new();
         subject.hash(&mut hasher);

@@ -1,4 +1,4 @@
-//! This broker's stock of producer ids.
+//! Producer id allocation on this broker.
 
 use parking_lot::Mutex;
 
@@ -7,7 +7,7 @@ use super::metadata::MetadataCache;
 use logbus_model::{BrokerId, ErrorCode, ProducerId};
 use logbus_state::controller::{ProducerIdBlock, Refusal};
 
-/// Gives out producer ids from blocks that the controller gives out.
+/// Hands out producer ids from blocks that the controller allocates.
 #[derive(Debug)]
 pub struct ProducerIdStock {
     broker: BrokerId,
@@ -16,7 +16,7 @@ pub struct ProducerIdStock {
 }
 
 impl ProducerIdStock {
-    /// An empty stock; the first id asked for fetches a block.
+    /// Creates a manager without any ids. The first request for an id fetches a block.
     pub fn new(broker: BrokerId) -> ProducerIdStock {
         let left = Mutex::new(ProducerIdBlock { first: 0, count: 0 });
         ProducerIdStock { broker, left, refill: tokio::sync::Mutex::new(()) }
@@ -32,18 +32,18 @@ impl ProducerIdStock {
         Some(ProducerId(id))
     }
 
-    /// An id that no producer had before.
+    /// Returns a producer id that has never been used.
     ///
     /// # Errors
-    /// COORDINATOR_LOAD_IN_PROGRESS while there is none: the client comes again, and a new controller, or this broker's new
-    /// registration, will have ids.
+    /// COORDINATOR_LOAD_IN_PROGRESS while no id is available. The client retries, and succeeds after a controller
+    /// failover or once this broker has registered again.
     pub async fn next(&self, controller: &ControllerLink, metadata: &MetadataCache) -> Result<ProducerId, ErrorCode> {
         let registration = metadata.peek().broker(self.broker).map(|registration| registration.epoch);
         let epoch = registration.ok_or(ErrorCode::CoordinatorLoadInProgress)?;
         self.next_of(controller, epoch).await.map_err(|refusal| {
-            // Times without a controller are told of elsewhere, not for each producer.
+            // Controller outages are logged elsewhere, not once per producer.
             if refusal.code != ErrorCode::NotController {
-                tracing::warn!("no producer ids from the controller: {}", refusal.text());
+                tracing::warn!("failed to allocate producer ids from the controller: {}", refusal.text());
             }
             ErrorCode::CoordinatorLoadInProgress
         })

@@ -1,9 +1,9 @@
-//! The metadata quorum: records in, committed records out, in one order on every node.
+//! The metadata quorum, which commits metadata records in the same order on every node.
 //!
-//! Everything of openraft stays in this folder. The rest of the broker sees [`Quorum`] and the images that committed
-//! records make. On disk there is only Kafka's format: raft index = offset, raft term = leader epoch, one entry = one
-//! record; a leader's blank entry is a LeaderChange control record, a membership a KRaftVoters one. The vote is in
-//! `quorum-state`, snapshots are `<offset>-<epoch>.checkpoint`.
+//! All use of openraft is confined to this module. The rest of the broker sees only [`Quorum`] and the images built
+//! from committed records. Everything on disk is in Kafka's format: a Raft index is an offset, a term is a leader
+//! epoch, and an entry is one record. A leader's blank entry is a LeaderChange control record, and a membership entry
+//! is a KRaftVoters record. The vote is stored in `quorum-state`, and snapshots in `<offset>-<epoch>.checkpoint`.
 
 mod adaptive;
 mod entries;
@@ -44,24 +44,24 @@ use logbus_log::LogError;
 use logbus_log::storage::{CheckpointName, VoterEndpoint};
 use logbus_model::{BrokerId, LeaderEpoch, Offset, TimestampMs, Uuid};
 
-/// What a node must know to take part.
+/// The config that a node needs to join the quorum.
 #[derive(Clone, Debug)]
 pub struct QuorumSettings {
-    /// The cluster's id: voters of another one are not listened to.
+    /// The cluster id. Requests from voters of another cluster are rejected.
     pub cluster_id: String,
-    /// This node.
+    /// This node's id.
     pub node_id: BrokerId,
-    /// The id of the directory that holds its metadata log.
+    /// The id of the directory that holds the metadata log.
     pub directory_id: Uuid,
-    /// That directory (`metadata.log.dir`).
+    /// The directory that holds the metadata log (`metadata.log.dir`).
     pub metadata_dir: PathBuf,
-    /// The voters of a quorum whose log does not name them (`controller.quorum.voters`, kraft.version 0).
+    /// The static voter set, used if the log has none (`controller.quorum.voters`, kraft.version 0).
     pub static_voters: Vec<Voter>,
     /// `metadata.log.segment.bytes`.
     pub segment_bytes: u64,
     /// `metadata.log.max.record.bytes.between.snapshots`.
     pub snapshot_after_bytes: u64,
-    /// `metadata.log.max.snapshot.interval.ms`; 0 is never by time.
+    /// `metadata.log.max.snapshot.interval.ms`. 0 disables time-based snapshots.
     pub snapshot_after_ms: u64,
     /// `controller.quorum.election.timeout.ms`.
     pub election_timeout_ms: u64,
@@ -69,196 +69,199 @@ pub struct QuorumSettings {
     pub fetch_timeout_ms: u64,
 }
 
-/// Who leads, as this node knows it.
+/// This node's view of quorum leadership.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Default)]
 pub struct Leadership {
-    /// The leader, while it is heard of.
+    /// The leader, while this node is in contact with it.
     pub leader: Option<BrokerId>,
-    /// Its epoch.
+    /// The leader epoch.
     pub epoch: LeaderEpoch,
-    /// Whether this node leads and has applied everything that was committed before it did: only then may it decide.
+    /// Whether this node is the leader and has applied everything committed before its epoch. Only then may it act as
+    /// the active controller.
     pub active: bool,
 }
 
-/// How far one replica of the metadata log has come.
+/// The replication state of one replica of the metadata log.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ReplicaProgress {
-    /// Whose.
+    /// The node id.
     pub id: BrokerId,
     /// The id of its metadata directory.
     pub directory_id: Uuid,
-    /// Its log end offset, -1 when it is not known.
+    /// Its log end offset, or -1 if unknown.
     pub log_end: Offset,
-    /// When the leader last heard of it; -1 when it did not.
+    /// The time of its last contact with the leader, or -1 if there was none.
     pub last_heard: TimestampMs,
-    /// When it last had everything that the leader had; -1 when that is not known.
+    /// The last time that it was caught up with the leader, or -1 if unknown.
     pub last_caught_up: TimestampMs,
 }
 
-/// The quorum as DescribeQuorum tells it.
+/// The state of the quorum, as DescribeQuorum returns it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct QuorumStatus {
-    /// Who leads.
+    /// The current leader and epoch.
     pub leadership: Leadership,
-    /// First offset that is not committed.
+    /// The first uncommitted offset.
     pub high_watermark: Offset,
     /// Voters.
     pub voters: Vec<ReplicaProgress>,
-    /// Those that follow without a vote.
+    /// Observers, which replicate the log without voting.
     pub observers: Vec<ReplicaProgress>,
-    /// Where each voter is reached.
+    /// The endpoints of each voter.
     pub endpoints: Vec<(BrokerId, Vec<VoterEndpoint>)>,
 }
 
-/// A stretch of the committed metadata log, for those who follow it by Fetch.
+/// The result of reading the committed metadata log for a Fetch request.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Stretch {
-    /// Whole batches from the offset asked for on, maybe none.
+    /// Zero or more complete batches, starting at the fetch offset.
     Batches {
-        /// The batches, one after another.
+        /// The concatenated batches.
         bytes: Bytes,
-        /// First offset of the log that is not committed.
+        /// The first uncommitted offset.
         high_watermark: Offset,
-        /// First offset of the log.
+        /// The log start offset.
         log_start: Offset,
     },
-    /// The asker's log ends in an epoch that ended earlier: it must cut back to there.
+    /// The fetcher's log diverges from the leader's, and must be truncated.
     Diverging {
-        /// The last epoch that both have.
+        /// The last epoch that both logs have.
         epoch: LeaderEpoch,
-        /// Where it ends here.
+        /// The end offset of that epoch in the leader's log.
         end: Offset,
     },
-    /// The offset is below the log: a snapshot stands there instead.
+    /// The fetch offset is below the log start offset, so the fetcher needs this snapshot.
     Snapshot(CheckpointName),
-    /// This node does not lead.
+    /// This node is not the leader.
     NotHere,
 }
 
-/// What a follower of the metadata log asks for, and tells of itself by that.
+/// A Fetch request for the metadata log, which also reports the fetcher's progress.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct FollowerFetch {
-    /// Who asks; -1 for one that is no replica.
+    /// The fetcher's node id, or -1 if it is not a replica.
     pub id: BrokerId,
     /// The id of its metadata directory.
     pub directory_id: Uuid,
-    /// It has everything below this offset,
+    /// The fetch offset. The fetcher has all records below it.
     pub from: Offset,
-    /// the last of it in this epoch; -1 when it does not say.
+    /// The epoch of the fetcher's last record, or -1 if not given.
     pub last_epoch: LeaderEpoch,
-    /// About how many bytes it takes.
+    /// The approximate maximum number of bytes to return.
     pub most: usize,
 }
 
-/// Why records were not, or may not have been, committed.
+/// The reason that records were not, or may not have been, committed.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ProposeError {
-    /// Nothing was written: this node does not lead (in the epoch that the records were made for).
-    #[error("this node does not lead the metadata quorum")]
+    /// Nothing was written, because this node is not the leader of the epoch that the records were generated in.
+    #[error("this node is not the leader of the metadata quorum")]
     NotLeader,
-    /// Another leader took over; whether the records stay is for it to say.
-    #[error("the metadata quorum changed its leader before the records were committed")]
+    /// The leader changed. The new leader determines whether the records are committed.
+    #[error("the leader of the metadata quorum changed before the records were committed")]
     Lost,
-    /// The quorum stopped: a fault of this node's disk, or the broker stops.
+    /// The quorum has stopped, because of a disk failure on this node or a shutdown.
     #[error("the metadata quorum has stopped: {0}")]
     Stopped(String),
 }
 
-/// The offset of the last of some proposed records, once they are committed.
+/// A future that resolves to the offset of the last proposed record once the records are committed.
 pub type Committed = Pin<Box<dyn Future<Output = Result<Offset, ProposeError>> + Send>>;
 
 /// A replicated log of metadata records.
 pub trait Quorum: Send + Sync + 'static {
-    /// Appends values of the metadata log in the order of the calls, if this node leads in `epoch`. Returns once their
-    /// place is settled; the future inside resolves when they are committed, applied and published.
+    /// Appends records to the metadata log in call order, if this node is the leader of `epoch`. Resolves once their
+    /// position in the log is fixed. The inner future resolves when they are committed, applied and published.
     fn propose<'a>(
         &'a self,
         epoch: LeaderEpoch,
         values: Vec<Bytes>,
     ) -> Pin<Box<dyn Future<Output = Result<Committed, ProposeError>> + Send + 'a>>;
 
-    /// Who leads, and every change of it.
+    /// Subscribes to quorum leadership.
     fn leadership(&self) -> watch::Receiver<Leadership>;
 
-    /// Who votes, and every change of it that is committed; `None` before that is known.
+    /// Subscribes to the committed voter set, which is `None` until it is known.
     fn voters(&self) -> watch::Receiver<Option<Vec<Voter>>>;
 
-    /// Whether this node takes part as a voter.
+    /// Returns whether this node is running as a voter.
     fn votes(&self) -> bool;
 
-    /// For a node without a vote: turns true when a leader treats it as a voter. Its log will say so once the change is
-    /// committed, for which the leader may need this very node.
+    /// For an observer, returns a receiver that becomes true when a leader treats this node as a voter. Its own log
+    /// shows that only after the voter change commits, and the leader may need this node to commit it.
     fn summoned(&self) -> watch::Receiver<bool>;
 
-    /// Gives or takes a vote; returns once that is committed.
+    /// Changes the voter set, and resolves once the change is committed.
     fn change_voters(&self, change: VoterChange)
     -> Pin<Box<dyn Future<Output = Result<(), VoterRefusal>> + Send + '_>>;
 
-    /// Where the applied log ends, while it ends inside a metadata transaction (KIP-868); `None` else. A new leader finds
-    /// what an old one left.
+    /// Returns the last applied offset if it is inside a metadata transaction (KIP-868). A new leader uses it to find a
+    /// transaction that the previous leader left open.
     fn open_transaction(&self) -> Option<Offset> {
         None
     }
 
-    /// The state of all replicas.
+    /// Returns the state of all replicas.
     fn status(&self) -> QuorumStatus;
 
-    /// Who leads, and where its controller listener of this name is; another one where it has none of that name.
+    /// Returns the leader and the address of its controller listener with this name. Falls back to another of its
+    /// listeners if there is no such listener.
     fn leader_endpoint(&self, listener: &str) -> Option<(BrokerId, String)>;
 
-    /// Answers a message of another voter (API key [`PEER_API_KEY`]).
+    /// Handles a request from another voter (API key [`PEER_API_KEY`]).
     fn answer_peer(&self, request: Bytes) -> Pin<Box<dyn Future<Output = Bytes> + Send + '_>>;
 
-    /// Reads the committed log for a follower, and remembers how far that one is.
+    /// Reads the committed log for a fetcher, and records its progress.
     ///
     /// # Errors
-    /// [`LogError`] when the disk fails.
+    /// [`LogError`] if the disk fails.
     fn read_committed(&self, fetch: &FollowerFetch) -> Result<Stretch, LogError>;
 
-    /// Resolves with the reason when the quorum can go on no longer; the broker must stop then.
+    /// Resolves with the reason when the quorum has failed permanently. The broker must then stop.
     fn failed(&self) -> Pin<Box<dyn Future<Output = String> + Send>>;
 
-    /// Writes a snapshot now, and drops what it makes unnecessary.
+    /// Writes a snapshot now, and deletes the data that it supersedes.
     fn snapshot(&self) -> Pin<Box<dyn Future<Output = ()> + Send + '_>>;
 
-    /// Has another voter lead, if this node does, and waits until one does. It hears of that by what the other sends, so
-    /// that its listeners must be open.
+    /// Transfers leadership to another voter if this node is the leader, and waits until that voter is elected. The
+    /// listeners must still be open, because this node learns the result from the new leader's requests.
     fn hand_over(&self) -> Pin<Box<dyn Future<Output = ()> + Send + '_>> {
         Box::pin(std::future::ready(()))
     }
 
-    /// Stops, and closes the log in order.
+    /// Stops the quorum and closes the log cleanly.
     fn shutdown(&self) -> Pin<Box<dyn Future<Output = ()> + Send + '_>>;
 }
 
-/// Why the quorum did not start.
+/// The reason that the quorum failed to start.
 #[derive(Debug, thiserror::Error)]
 pub enum QuorumError {
-    /// The disk, or what stands on it.
+    /// A disk failure or corrupt data.
     #[error(transparent)]
     Log(#[from] LogError),
     /// A record that this build does not understand.
-    #[error("{}: {reason}; a newer release may have written it: start that one, or restore the directory", .path.display())]
+    #[error("{}: {reason}; a newer release may have written it: start that release, or restore the directory", .path.display())]
     Record {
         /// The file.
         path: PathBuf,
-        /// What is wrong.
+        /// The reason that the record cannot be read.
         reason: String,
     },
-    /// Nobody said who votes.
-    #[error("{} names no voters of the metadata quorum: format the directory with `logbus storage format`, or set controller.quorum.voters", .0.display())]
+    /// No voter set is stored or configured.
+    #[error("{} has no voter set for the metadata quorum: format the directory with `logbus storage format`, or set \
+         controller.quorum.voters", .0.display())]
     NoVoters(PathBuf),
-    /// A controller that the voters do not name.
+    /// This controller is not in the voter set.
     #[error(
         "node {node} is a controller, but the voters of the metadata quorum are {voters:?}: correct node.id or controller.quorum.voters"
     )]
     NotAVoter {
-        /// This node.
+        /// This node's id.
         node: i32,
-        /// Those who vote.
+        /// The ids of the voters.
         voters: Vec<i32>,
     },
-    /// The engine.
-    #[error("the metadata quorum did not start: {0}")]
+    /// The Raft engine failed to start.
+    #[error("the metadata quorum failed to start: {0}")]
     Engine(String),
 }

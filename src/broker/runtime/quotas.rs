@@ -1,11 +1,10 @@
-//! What users, clients and addresses have used of the quotas that the metadata has. Where it has none, a request costs one look
-//! at a number.
+//! Tracks the usage of users, clients and IP addresses against the quotas in the cluster metadata. Without any quotas,
+//! a request costs one atomic load.
 //!
-//! The whole way: `runtime/quotas` keeps what clients used, by the rules of `state/quotas`, and one number that says
-//! whether the cluster has a quota at all. `api/produce` and `api/fetch` count bytes, `api/gate/throttling` the time of
-//! every request; it writes the longest pause into the answer, and `net/connection` reads nothing more before it is
-//! over. Changes of topics are counted where they are decided, by the active controller; new connections in
-//! `net/listener`.
+//! `runtime/quotas` tracks usage by the rules of `state/quotas`, and keeps a bit mask of the resources that have
+//! quotas. `api/produce` and `api/fetch` record bytes. The throttling stage of the request pipeline records the time of
+//! every request and writes the longest throttle time into the response, and `net/connection` stops reading until it
+//! has passed. The active controller records topic mutations, and `net/listener` records new connections.
 
 mod addresses;
 
@@ -27,15 +26,15 @@ use logbus_state::quotas::{Accounts, Holder, Limits, Span};
 
 pub use logbus_state::quotas::{Reading, Resource};
 
-/// Accounts that threads need not wait for each other's.
+/// Number of shards of the usage accounts, to reduce lock contention.
 const SHARDS: usize = 16;
-/// Users and clients that a shard remembers.
+/// Maximum number of users and clients tracked in each shard.
 const MOST: usize = 1_024;
 
 /// The quotas of this broker's clients.
 #[derive(Debug)]
 pub struct Quotas {
-    /// A bit for each resource of which somebody may not have what he likes.
+    /// One bit for each resource that has at least one quota.
     held: AtomicU8,
     limits: ArcSwap<[Limits; Resource::ALL.len()]>,
     accounts: [[Mutex<Accounts>; SHARDS]; Resource::ALL.len()],
@@ -44,23 +43,23 @@ pub struct Quotas {
     addresses: Arc<Addresses>,
 }
 
-/// What a client may get of the records that it asked for, and the pause in milliseconds that follows.
+/// Whether a fetch may return its records, and the throttle time in milliseconds.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Share {
-    /// All. A batch that alone is more than the quota allows comes too, to who has got nothing else lately: it would never
-    /// come otherwise.
+    /// The records are returned. A batch that exceeds the quota on its own is returned too if the client has been idle,
+    /// because it could never be fetched otherwise.
     Whole(u32),
-    /// None before the pause is over, and none is counted.
+    /// No records are returned until the throttle time has passed, and none count against the quota.
     Nothing(u32),
 }
 
-/// The time over which the settings have clients' use measured.
+/// Returns the configured window over which client usage is measured.
 pub fn span(config: &BrokerConfig) -> Span {
     Span::new(config.quota_window_num(), config.quota_window_size_seconds())
 }
 
 impl Quotas {
-    /// Nobody is held before there is metadata.
+    /// Creates an instance without quotas. No client is throttled until metadata is loaded.
     pub fn new(config: &BrokerConfig) -> Quotas {
         let span = span(config);
         let accounts = || Mutex::new(Accounts::new(span, MOST));
@@ -74,12 +73,12 @@ impl Quotas {
         }
     }
 
-    /// Those of addresses.
+    /// Returns the connection rate quotas of IP addresses.
     pub const fn addresses(&self) -> &Arc<Addresses> {
         &self.addresses
     }
 
-    /// Puts the quotas of an image in force.
+    /// Applies the quotas of an image.
     pub fn update(&self, image: &MetadataImage) {
         let limits = Resource::ALL.map(|resource| Limits::new(resource, image.quotas()));
         let mut held = 0;
@@ -96,19 +95,19 @@ impl Quotas {
         self.addresses.update(image);
     }
 
-    /// Whether anybody may not have what he likes.
+    /// Returns whether any quota is configured.
     #[inline]
     pub fn hold_anybody(&self) -> bool {
         self.held.load(Ordering::Relaxed) != 0
     }
 
-    /// Whether anybody may not have what he likes of a resource.
+    /// Returns whether any quota is configured for a resource.
     #[inline]
     pub fn hold(&self, resource: Resource) -> bool {
         self.held.load(Ordering::Relaxed) & (1 << resource as u8) != 0
     }
 
-    /// Looks into the account of whoever asks; nothing where no quota holds him.
+    /// Calls `inspect` with the usage account of the client. Returns `None` if no quota applies to it.
     fn account<T>(
         &self,
         resource: Resource,
@@ -126,7 +125,7 @@ impl Quotas {
         Some(look(&mut accounts, number, holder, limit, TimestampMs::steady()))
     }
 
-    /// Notes use; gives the pause in milliseconds that it asks for.
+    /// Records usage and returns the throttle time in milliseconds.
     fn charge(&self, resource: Resource, origin: &Origin, used: f64) -> u32 {
         let most = if resource == Resource::Request { self.span.sample_ms() } else { i64::from(i32::MAX) };
         let charge = |accounts: &mut Accounts, number, holder: Holder<'_>, limit, now| {
@@ -139,13 +138,13 @@ impl Quotas {
         self.account(resource, origin, charge).unwrap_or(0)
     }
 
-    /// A client sent a produce request of so many bytes; gives the pause in milliseconds that it owes.
+    /// Records a produce request of `bytes` bytes, and returns the throttle time in milliseconds.
     #[inline]
     pub fn produced(&self, origin: &Origin, bytes: usize) -> u32 {
         if self.hold(Resource::Produce) { self.charge(Resource::Produce, origin, bytes as f64) } else { 0 }
     }
 
-    /// Whether a client may get so many bytes of records now.
+    /// Records a fetch of `bytes` bytes, and returns whether the client may receive them now.
     #[inline]
     pub fn fetched(&self, origin: &Origin, bytes: impl FnOnce() -> usize) -> Share {
         if self.hold_anybody() { self.fetched_by_held(origin, bytes() as f64) } else { Share::Whole(0) }
@@ -172,23 +171,24 @@ impl Quotas {
         }
     }
 
-    /// The most bytes of records that a client may get at once: more would never be within its quota.
+    /// Returns the maximum bytes of records in one fetch response. A larger response could never be within the client's
+    /// quota.
     #[inline]
     pub fn fetch_at_most(&self, origin: &Origin) -> usize {
         if !self.hold(Resource::Fetch) {
             return usize::MAX;
         }
         let most = self.account(Resource::Fetch, origin, |_, _, _, limit, _| limit * self.span.burst_seconds());
-        // A window of one sample has room for nothing: there whatever comes is waited for.
+        // A window of one sample allows no burst. Return any amount in that case, and throttle afterwards.
         most.filter(|bytes| *bytes > 0.0).map_or(usize::MAX, |bytes| bytes as usize)
     }
 
-    /// The broker worked on a client's requests; gives the pause in milliseconds that the client owes.
+    /// Records time spent on a client's requests, and returns the throttle time in milliseconds.
     pub fn worked(&self, origin: &Origin, time: Duration) -> u32 {
         self.charge(Resource::Request, origin, time.as_secs_f64() * 100.0)
     }
 
-    /// The broker worked on a client's requests, and has not answered them yet.
+    /// Records time spent on a client's requests that have no response yet.
     pub fn worked_on(&self, origin: &Origin, time: Duration) {
         let percent = time.as_secs_f64() * 100.0;
         self.account(Resource::Request, origin, |accounts, number, holder, limit, now| {
@@ -196,14 +196,14 @@ impl Quotas {
         });
     }
 
-    /// The controller asks a client for a pause.
+    /// Records a throttle time that the controller imposed on a client.
     pub fn paused_by_controller(&self, origin: &Origin, ms: u32) {
         self.account(Resource::Mutations, origin, |accounts, number, holder, limit, now| {
             accounts.paused(number, holder, limit, i64::from(ms), now);
         });
     }
 
-    /// What is known of those that quotas hold.
+    /// Returns the current usage of the clients that have quotas.
     pub fn read(&self) -> Vec<(Resource, Reading)> {
         if !self.hold_anybody() {
             return Vec::new();
@@ -241,36 +241,40 @@ mod tests {
     }
 
     #[test]
-    fn who_uses_too_much_has_to_pause_and_others_do_not_feel_it() {
+    fn throttles_only_the_client_that_exceeds_its_quota() {
         let quotas = quotas(&[quota("greedy", "producer_byte_rate", 1_000.0)]);
         assert_eq!(quotas.produced(&client("greedy"), 9_000), 0);
         assert!(quotas.produced(&client("greedy"), 9_000) > 5_000);
         assert_eq!(quotas.produced(&client("other"), 1 << 30), 0);
         assert_eq!(quotas.fetched(&client("greedy"), || 1 << 30), Share::Whole(0), "another resource");
-        assert_eq!(quotas.produced(&Origin { is_own: true, ..client("greedy") }, 1 << 30), 0, "this process");
+        assert_eq!(
+            quotas.produced(&Origin { is_own: true, ..client("greedy") }, 1 << 30),
+            0,
+            "internal requests are exempt"
+        );
         let read = quotas.read();
         assert_eq!(read.len(), 1);
         assert_eq!((read[0].0, &*read[0].1.client_id, read[0].1.limit), (Resource::Produce, "greedy", 1_000.0));
         quotas.update(&MetadataImage::default());
-        assert_eq!(quotas.produced(&client("greedy"), 1 << 30), 0, "the quota is gone");
+        assert_eq!(quotas.produced(&client("greedy"), 1 << 30), 0, "the quota was removed");
         assert!(quotas.read().is_empty());
     }
 
     #[test]
-    fn records_that_a_client_does_not_get_are_not_counted() {
+    fn throttled_fetches_do_not_count_against_the_quota() {
         let quotas = quotas(&[quota("slow", "consumer_byte_rate", 1_000.0)]);
         let client = client("slow");
         assert_eq!(quotas.fetch_at_most(&client), 10_000);
         assert_eq!(quotas.fetched(&client, || 9_000), Share::Whole(0));
         for _ in 0..100 {
             let share = quotas.fetched(&client, || 9_000);
-            assert!(matches!(share, Share::Nothing(1..=9_000)), "{share:?}: no more than the one time");
+            assert!(matches!(share, Share::Nothing(1..=9_000)), "{share:?}: the throttle time does not accumulate");
         }
         assert_eq!(quotas.fetch_at_most(&Origin::someone()), usize::MAX);
     }
 
     #[test]
-    fn a_batch_that_is_larger_than_the_quota_comes_too() {
+    fn returns_a_batch_that_is_larger_than_the_quota() {
         let quotas = quotas(&[quota("slow", "consumer_byte_rate", 1_000.0)]);
         let share = quotas.fetched(&client("slow"), || 50_000);
         assert!(matches!(share, Share::Whole(30_000..=40_000)), "{share:?}");
@@ -278,10 +282,10 @@ mod tests {
     }
 
     #[test]
-    fn work_is_paid_for_by_short_pauses_and_holds_fetches_back_too() {
+    fn request_quota_throttles_briefly_and_also_delays_fetches() {
         let quotas = quotas(&[quota("busy", "request_percentage", 10.0)]);
         assert_eq!(quotas.worked(&client("busy"), Duration::from_millis(500)), 0);
-        assert_eq!(quotas.worked(&client("busy"), Duration::from_secs(60)), 1_000, "a sample at most");
+        assert_eq!(quotas.worked(&client("busy"), Duration::from_secs(60)), 1_000, "capped at one sample");
         assert_eq!(quotas.fetched(&client("busy"), || 1), Share::Nothing(1_000));
         assert_eq!(quotas.worked(&client("idle"), Duration::from_secs(60)), 0);
     }

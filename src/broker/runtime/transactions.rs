@@ -1,12 +1,14 @@
-//! The transaction coordinator: the machine of `state::transactions` on the partitions of `__transaction_state`, the markers
-//! that it has written wherever a transaction did, and what leaders ask of it.
+//! The transaction coordinator: the `state::transactions` state machine on the partitions of `__transaction_state`, the
+//! writing of transaction markers, and verification requests from partition leaders.
 //!
-//! The whole way: gate → `api/transactions` → `runtime/transactions` on the same engine, over `__transaction_state`. A
-//! partition that a transaction is not open in has its coordinator asked before it takes the first batch
-//! (`api/produce_transactions`, `runtime/transactions/vouching`); the ticket for that is worth nothing once a marker
-//! was written. An end is answered when it is decided; then `runtime/transactions/ending` has a marker written into
-//! each partition, for as long as it takes and under whichever coordinator leads. Offsets of a transaction wait for its
-//! marker in the group's machine (`state/groups/open_transactions`).
+//! A request passes from the request pipeline through `api/transactions` to `runtime/transactions`, which uses the same
+//! engine as the group coordinator. Before a partition accepts the first batch of a transaction, its leader verifies
+//! the transaction with the coordinator (`api/produce_transactions`, `runtime/transactions/verification`). Writing a
+//! marker invalidates that verification.
+//!
+//! The response to EndTxn is sent once the decision is committed. Then `runtime/transactions/completion` writes a
+//! marker to each partition, retrying for as long as it takes and across coordinator changes. Transactional offsets
+//! wait for the marker in the group's state machine (`state/groups/open_transactions`).
 
 mod codec;
 mod coordinator;

@@ -1,10 +1,10 @@
-//! Which authorizers there are.
+//! Validation of the authorizer config.
 
 use super::StartError;
 use logbus_config::BrokerConfig;
 use logbus_state::access::{AccessPolicy, OPEN_WITHOUT_ENTRIES, STANDARD_AUTHORIZER, SUPER_USERS};
 
-/// Refuses what would be taken for protection that is not there.
+/// Rejects an unsupported or invalid authorizer config, so that the broker never appears protected when it is not.
 pub(super) fn refuse_unserved(config: &BrokerConfig) -> Result<(), StartError> {
     match config.authorizer_class_name().filter(|class| !class.is_empty()) {
         None => Ok(()),
@@ -12,8 +12,8 @@ pub(super) fn refuse_unserved(config: &BrokerConfig) -> Result<(), StartError> {
             .map(|_| ())
             .map_err(StartError::Unsupported),
         Some(class) => Err(StartError::Unsupported(format!(
-            "authorizer.class.name={class}: other authorizers than {STANDARD_AUTHORIZER} would need a JVM; name that one, or take \
-             the line out to start without access control lists"
+            "authorizer.class.name={class} is not supported, because custom authorizers need a JVM; use \
+             {STANDARD_AUTHORIZER}, or remove the setting to run without ACLs"
         ))),
     }
 }
@@ -29,7 +29,7 @@ mod tests {
     }
 
     #[test]
-    fn kafkas_own_authorizer_is_taken_and_others_are_refused_by_name() {
+    fn accepts_only_the_standard_authorizer() {
         let own = format!("authorizer.class.name={STANDARD_AUTHORIZER}");
         assert_eq!(refusal(""), None);
         assert_eq!(refusal(&own), None);

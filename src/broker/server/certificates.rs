@@ -1,4 +1,5 @@
-//! What listeners speak TLS with: from the settings, and from the stores that they name. Both may change while the broker runs.
+//! The TLS state of listeners, built from the config and its keystores and truststores. Both are reloaded while the
+//! broker runs.
 
 use std::os::unix::fs::MetadataExt as _;
 use std::sync::Arc;
@@ -19,29 +20,30 @@ use logbus_credentials::ListenerTls;
 use logbus_model::Properties;
 use logbus_state::metadata::ConfigKind;
 
-/// Pause between two looks at the stores.
+/// Interval between checks of the keystores and truststores for changes.
 const LOOK_EVERY: Duration = Duration::from_secs(3);
 
-/// A file as it was when it was read.
+/// A file's modification time, size and inode when it was read.
 type Stamp = Option<(SystemTime, u64, u64)>;
 
-/// The TLS of this node's listeners, and that of its own connections. Not to be printed: passwords are among the settings.
+/// The TLS state of this node's listeners and outgoing connections. It must not be printed, because the settings
+/// include passwords.
 pub(super) struct Certificates {
     listeners: Vec<Kept>,
     ways: Vec<(Toward, client::Properties, [Stamp; 2])>,
 }
 
-/// A listener's TLS, and what it was made from.
+/// A listener's TLS state, and the settings and files that it was built from.
 struct Kept {
     listener: Listener,
     tls: Arc<ArcSwap<ListenerTls>>,
     settings: Properties,
     stamps: [Stamp; 2],
-    /// Whether the newest settings and stores could not be used.
+    /// Whether the latest settings or stores failed to load.
     is_behind: bool,
 }
 
-/// The stores that settings name, as they are now.
+/// Returns the current stamps of the configured keystore and truststore.
 fn stamps<'a>(get: impl Fn(&'static str) -> Option<&'a str>) -> [Stamp; 2] {
     ["ssl.keystore.location", "ssl.truststore.location"].map(|name| {
         let file = std::fs::metadata(get(name)?).ok()?;
@@ -50,8 +52,8 @@ fn stamps<'a>(get: impl Fn(&'static str) -> Option<&'a str>) -> [Stamp; 2] {
 }
 
 impl Kept {
-    /// Takes settings and stores as they are now, if they have changed. Connections that are open stay as they are. While
-    /// clients come (`is_open`), the certificate keeps its names.
+    /// Reloads the settings and stores if they have changed. Existing connections are not affected. While the listener
+    /// accepts clients (`is_open`), the certificate's DN and SANs may change only if the config allows it.
     fn look(&mut self, config: &BrokerConfig, is_open: bool) {
         let settings = settings_of(&self.listener, config);
         let stamps = stamps(|name| settings.get(name));
@@ -61,13 +63,13 @@ impl Kept {
         let name = &self.listener.name;
         match renewed(name, &settings, config, &self.tls.load(), is_open) {
             Ok(new) => {
-                info!(listener = %name, subject = %new.subject, until = %new.certificate.expiry(), "new connections get the new TLS settings");
+                info!(listener = %name, subject = %new.subject, until = %new.certificate.expiry(), "reloaded the TLS config; new connections will use it");
                 self.tls.store(Arc::new(new));
                 self.is_behind = false;
             }
             Err(error) => {
                 self.is_behind = true;
-                warn!(listener = %name, %error, "the new TLS settings cannot be used, and the old ones stay in force");
+                warn!(listener = %name, %error, "failed to reload the TLS config; keeping the previous one");
             }
         }
         (self.settings, self.stamps) = (settings, stamps);
@@ -75,7 +77,7 @@ impl Kept {
 }
 
 impl Certificates {
-    /// Reads what the listeners of this node's roles need, and makes the ways to other nodes.
+    /// Loads the TLS state of the listeners for this node's roles, and sets up connections to other nodes.
     pub(super) fn open(config: &BrokerConfig) -> Result<Certificates, StartError> {
         let mut listeners = Vec::new();
         for listener in config.listeners().iter().chain(config.admin_own_listener()) {
@@ -85,7 +87,7 @@ impl Certificates {
                 continue;
             }
             let settings = settings_of(listener, config);
-            // Before they are read: what changes meanwhile is seen at the next look.
+            // Stamp the files before reading them, so that the next check detects a change in between.
             let stamps = stamps(|name| settings.get(name));
             let tls = ListenerTls::new(&settings)
                 .map_err(|error| StartError::Security(format!("listener {}: {error}", listener.name)))?;
@@ -104,17 +106,17 @@ impl Certificates {
         Ok(Certificates { ways, ..certificates })
     }
 
-    /// What a listener speaks TLS with; nothing where it does not.
+    /// Returns the TLS state of a listener, or `None` if it does not use TLS.
     pub(super) fn of(&self, listener: &str) -> Option<Arc<ArcSwap<ListenerTls>>> {
         self.listeners.iter().find(|kept| kept.listener.name == listener).map(|kept| Arc::clone(&kept.tls))
     }
 
-    /// All of them.
+    /// Returns the TLS state of all listeners.
     pub(super) fn all(&self) -> ListenersTls {
         self.listeners.iter().map(|kept| (kept.listener.name.clone(), Arc::clone(&kept.tls))).collect()
     }
 
-    /// Takes what has changed. Reads files.
+    /// Reloads whatever has changed. Reads files.
     pub(super) fn look(&mut self, config: &BrokerConfig, is_open: bool) {
         self.listeners.iter_mut().for_each(|kept| kept.look(config, is_open));
         for (toward, before, known) in &mut self.ways {
@@ -123,18 +125,18 @@ impl Certificates {
             if properties == *before && stamps == *known {
                 continue;
             }
-            // What the listener of that name was refused is not shown to others either.
+            // Stores that were rejected for the listener are not used for outgoing connections either.
             let listener = toward.listener(config);
             let is_behind = self.listeners.iter().any(|kept| kept.is_behind && kept.listener.name == listener);
             if !is_behind && let Err(error) = toward.renew(&properties) {
                 let error = config.redact("ssl.", error);
-                warn!(%error, "the new TLS settings cannot be used for connections to other {toward}, and the old ones stay in force");
+                warn!(%error, "failed to reload the TLS config for connections to other {toward}; keeping the previous one");
             }
             (*before, *known) = (properties, stamps);
         }
     }
 
-    /// Looks again and again, and when a setting of brokers changes.
+    /// Checks for changes periodically, and whenever a broker config changes.
     pub(super) async fn follow(mut self, broker: Arc<Broker>) {
         let (image, mut updates) = broker.metadata.subscribe();
         broker.metadata.wait_served(image.offset()).await;

@@ -1,4 +1,4 @@
-//! What a node tells of itself: where its listeners are reached, and what it can do.
+//! The contents of a node's registration: its advertised endpoints and supported features.
 
 use super::sockets::Address;
 use crate::runtime::broker::Broker;
@@ -8,12 +8,12 @@ use logbus_state::metadata::SUPPORTED_FEATURES;
 use logbus_wire::messages::broker_registration::{self, BrokerRegistrationRequest};
 use logbus_wire::records::metadata::{ControllerEndpoint, ControllerFeature, RegisterControllerRecord};
 
-/// This machine's name, for listeners that have no host, or every address of the machine, and so none to connect to.
+/// Returns this machine's host name, which is advertised for listeners that have no host or a wildcard address.
 pub fn host_name() -> String {
     rustix::system::uname().nodename().to_string_lossy().into_owned()
 }
 
-/// Host and port by which others reach a listener: port 0 is the one that it got.
+/// Returns the advertised host and port of a listener. Port 0 is replaced with the bound port.
 fn reached_at(listener: &config::Listener, bound: &[Address]) -> (String, u16) {
     let has_host = !listener.host.is_empty() && !listener.is_on_every_address();
     let got = bound.iter().find(|(name, _)| *name == listener.name).map_or(0, |(_, address)| address.port());
@@ -43,7 +43,7 @@ pub(super) fn controller_registration(config: &BrokerConfig, bound: &[Address]) 
     }
 }
 
-/// Where clients and other brokers are told to reach this one (`ListenerInfo.withWildcardHostnamesResolved`).
+/// Returns the broker's advertised listeners (`ListenerInfo.withWildcardHostnamesResolved`).
 pub(super) fn advertised(config: &BrokerConfig, bound: &[Address]) -> Vec<broker_registration::Listener> {
     let listeners = config.advertised_listeners().iter().filter(|l| !config.is_controller_listener(&l.name));
     let listener = |l: &config::Listener| {
@@ -53,7 +53,7 @@ pub(super) fn advertised(config: &BrokerConfig, bound: &[Address]) -> Vec<broker
     listeners.map(listener).collect()
 }
 
-/// What the broker tells of itself.
+/// Builds the broker's registration request.
 pub(super) fn broker_registration(broker: &Broker, bound: &[Address]) -> BrokerRegistrationRequest {
     let config = &broker.config;
     BrokerRegistrationRequest {
@@ -98,14 +98,14 @@ mod tests {
     }
 
     #[test]
-    fn a_listener_without_a_host_is_advertised_by_the_machines_name_and_the_port_that_it_got() {
+    fn listener_without_a_host_advertises_the_host_name_and_bound_port() {
         let config = config("listeners=PLAINTEXT://:0,CONTROLLER://:9093");
         assert_eq!(told(&config, &bound("PLAINTEXT", 4711)), [format!("{}:4711", host_name())]);
         assert!(!host_name().is_empty());
     }
 
     #[test]
-    fn what_is_advertised_goes_before_where_the_node_listens() {
+    fn advertised_listeners_override_listeners() {
         let config = config(
             "listeners=PLAINTEXT://0.0.0.0:9092,CONTROLLER://[::]:0\nadvertised.listeners=PLAINTEXT://[fd00::7]:19092",
         );

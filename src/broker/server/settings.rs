@@ -1,4 +1,4 @@
-//! The settings of a broker as its parts take them.
+//! Conversion of the broker config into the settings of each component.
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -22,7 +22,8 @@ use logbus_state::controller::Defaults;
 use logbus_state::metadata::ConfigKind;
 use logbus_wire::records::metadata::{ControllerEndpoint, RegisterControllerRecord};
 
-/// The voters of `controller.quorum.voters`, each `id@host:port`; the table has checked the form.
+/// Parses the `id@host:port` entries of `controller.quorum.voters`. The config table has already validated their
+/// format.
 fn static_voters(config: &BrokerConfig) -> Vec<Voter> {
     let listener = config.listeners().iter().find(|l| config.is_controller_listener(&l.name));
     let name = listener.map_or("CONTROLLER", |l| &l.name);
@@ -35,7 +36,7 @@ fn static_voters(config: &BrokerConfig) -> Vec<Voter> {
     config.controller_quorum_voters().iter().filter_map(voter).collect()
 }
 
-/// How many files the process may have open.
+/// Returns the process's limit on open files.
 pub(super) fn file_limit() -> usize {
     let limit = rustix::process::getrlimit(rustix::process::Resource::Nofile).current.unwrap_or(u64::MAX);
     usize::try_from(limit).unwrap_or(usize::MAX)
@@ -45,7 +46,11 @@ pub(super) fn page_cache_bound(config: &BrokerConfig) -> Option<Arc<PageCacheBou
     let takes_back = page_cache::host_takes_back_free_memory(Path::new("/sys/bus/virtio/devices"));
     let bytes = page_cache::bound(config.log_cache_bytes(), takes_back, page_cache::machine_memory())?;
     if config.log_cache_bytes() < 0 {
-        info!(bytes, "the host takes back free memory: log.cache.bytes is bounded; 0 would leave it to the kernel");
+        info!(
+            bytes,
+            "limiting page cache use because the VM host reclaims free memory; set log.cache.bytes=0 to leave it to \
+             the kernel"
+        );
     }
     Some(Arc::new(PageCacheBound::new(bytes)))
 }
@@ -68,7 +73,7 @@ pub(super) fn controller_settings(
     }
 }
 
-/// This node as a voter of the metadata quorum: where its registration says that its controller is.
+/// Returns this node's desired voter entry, with the endpoints of its controller registration.
 pub(super) fn own_vote(config: &BrokerConfig, settings: &QuorumSettings, own: &RegisterControllerRecord) -> OwnVote {
     let endpoint =
         |e: &ControllerEndpoint| VoterEndpoint { listener: e.name.clone(), host: e.host.clone(), port: e.port };
@@ -101,7 +106,7 @@ pub(super) fn quorum_settings(config: &BrokerConfig, cluster_id: &str, directory
     }
 }
 
-/// This node as the log may name it, if files name it among the voters.
+/// Returns this node's static voter entry with its directory id, if it is a static voter.
 pub(super) fn named_by_files(settings: &QuorumSettings) -> Option<Voter> {
     let own = settings.static_voters.iter().find(|voter| voter.id == settings.node_id)?;
     Some(Voter { directory_id: settings.directory_id, ..own.clone() })
@@ -110,7 +115,7 @@ pub(super) fn named_by_files(settings: &QuorumSettings) -> Option<Voter> {
 pub(super) fn connection_limits(config: &BrokerConfig) -> ConnectionLimits {
     let count = |n: i32| usize::try_from(n).unwrap_or(usize::MAX);
     let rate = |n: i32| u32::try_from(n).ok().filter(|n| *n < i32::MAX as u32);
-    // What connections leave of the files is for logs: one that cannot be opened is a fault of its disk.
+    // Keep some file descriptors for logs, because failing to open a log counts as a disk failure.
     let most_connections = file_limit() / 8 * 7;
     let of_brokers = config.listeners().iter().filter(|l| !config.is_controller_listener(&l.name)).count();
     let between = config.inter_broker_listener_name();
@@ -125,7 +130,8 @@ pub(super) fn connection_limits(config: &BrokerConfig) -> ConnectionLimits {
                 || (of_brokers > 1 && l.name.eq_ignore_ascii_case(&between)),
         }
     };
-    // -1 leaves the memory of requests unbounded in Kafka; here it is 256 MiB: no load may grow the process without end.
+    // In Kafka, -1 means unlimited request memory. Here it means 256 MiB, so that no load can grow the process without
+    // bound.
     let memory = u64::try_from(config.queued_max_request_bytes()).unwrap_or(256 << 20);
     ConnectionLimits {
         max_frame_bytes: config.socket_request_max_bytes(),
@@ -139,7 +145,7 @@ pub(super) fn connection_limits(config: &BrokerConfig) -> ConnectionLimits {
     }
 }
 
-/// Puts in force what is set of connections while the broker runs.
+/// Applies dynamic changes to the connection limits.
 pub(super) async fn follow_connection_limits(broker: Arc<Broker>, context: Arc<NetContext>) {
     let (image, mut updates) = broker.metadata.subscribe();
     let mut at = image.offset();

@@ -8,19 +8,19 @@ use tokio::net::{TcpListener, TcpSocket};
 use super::StartError;
 use logbus_config::{BrokerConfig, Role};
 
-/// Connections that may wait to be accepted.
+/// Default maximum number of connections waiting to be accepted.
 const BACKLOG: u32 = 1024;
 
-/// A listener's name, and its socket.
+/// Listener names and their sockets.
 pub(super) type Bound = Vec<(String, TcpListener)>;
-/// A listener's name, and the address that its socket got.
+/// A listener's name and bound address.
 pub(crate) type Address = (String, SocketAddr);
 
 pub(super) fn addresses_of(bound: &Bound) -> io::Result<Vec<Address>> {
     bound.iter().map(|(name, socket)| Ok((name.clone(), socket.local_addr()?))).collect()
 }
 
-/// Binds the listeners of the roles that this node has: those of the controllers, and the others.
+/// Binds the listeners for this node's roles. Returns the controller listeners and the broker listeners.
 pub(super) async fn bind(config: &BrokerConfig) -> Result<(Bound, Bound), StartError> {
     let (mut controllers, mut brokers) = (Vec::new(), Vec::new());
     for listener in config.listeners() {
@@ -38,9 +38,9 @@ pub(super) async fn bind(config: &BrokerConfig) -> Result<(Bound, Bound), StartE
     Ok((controllers, brokers))
 }
 
-/// Listens at the first address behind a name that can be had.
+/// Listens on the first address that the name resolves to and that can be bound.
 async fn listen(address: &str, config: &BrokerConfig) -> io::Result<TcpListener> {
-    let mut failed = io::Error::new(io::ErrorKind::InvalidInput, "the name has no address");
+    let mut failed = io::Error::new(io::ErrorKind::InvalidInput, "the host name did not resolve to any address");
     for at in tokio::net::lookup_host(address).await? {
         match listen_at(at, config) {
             Ok(socket) => return Ok(socket),
@@ -50,7 +50,8 @@ async fn listen(address: &str, config: &BrokerConfig) -> io::Result<TcpListener>
     Err(failed)
 }
 
-/// What is accepted has the buffers of the socket that listens. Unless somebody chose them the system sizes them by the link.
+/// Accepted sockets inherit the buffer sizes of the listening socket. Unless they are configured, the kernel tunes them
+/// automatically.
 fn listen_at(at: SocketAddr, config: &BrokerConfig) -> io::Result<TcpListener> {
     let socket = if at.is_ipv4() { TcpSocket::new_v4() } else { TcpSocket::new_v6() }?;
     socket.set_reuseaddr(true)?;

@@ -1,4 +1,4 @@
-//! The brokers of these tests, and what is done to them.
+//! The test cluster and its fault injection.
 
 use super::*;
 
@@ -10,17 +10,17 @@ struct Node {
     tasks: Vec<JoinHandle<()>>,
 }
 
-/// The brokers, and the controller: it decides by versions, and tells everyone at once.
+/// The brokers and a fake controller, which checks only epochs and publishes to all brokers at once.
 pub(super) struct Cluster {
     pub(super) metadata: Mutex<Metadata>,
     nodes: Mutex<Vec<Node>>,
     pub(super) deaf: Mutex<BTreeSet<i32>>,
-    /// Of a produce with acks=all.
+    /// Timeout of a produce with acks=all.
     timeout: Duration,
     _controller_dir: tempfile::TempDir,
 }
 
-/// The metadata log, as far as it matters.
+/// A minimal stand-in for the metadata log.
 #[derive(Default)]
 pub(super) struct Metadata {
     loader: MetadataLoader,
@@ -33,7 +33,7 @@ impl Metadata {
     }
 }
 
-/// A controller for the field of that name; nothing here asks it.
+/// Creates a controller for the `Broker::controller` field. These tests never use it.
 async fn unused_controller(dir: &std::path::Path) -> ControllerLink {
     let values: Vec<Bytes> = bootstrap_records().iter().map(|record| record.to_value(0)).collect();
     let dirs = [dir.to_owned()];
@@ -83,7 +83,7 @@ async fn start_node(id: i32, controller: ControllerLink, max_lag_ms: u64) -> (No
         ("log.dirs", dir.path().display().to_string()),
         ("replica.lag.time.max.ms", max_lag_ms.to_string()),
         ("replica.socket.timeout.ms", max_lag_ms.to_string()),
-        // A follower waits for records nearly so long.
+        // A follower's fetch waits almost as long as the maximum lag.
         ("replica.fetch.wait.max.ms", (max_lag_ms - 100).to_string()),
         ("replica.fetch.backoff.ms", "200".to_owned()),
         ("replica.fetch.max.bytes", "50000".to_owned()),
@@ -155,12 +155,12 @@ async fn start_node(id: i32, controller: ControllerLink, max_lag_ms: u64) -> (No
 }
 
 impl Cluster {
-    /// Brokers 1 to 3, in racks "r1" to "r3", and a topic that they replicate. Broker 1 leads.
+    /// Starts brokers 1 to 3 in racks "r1" to "r3", with one replicated topic that broker 1 leads.
     pub(super) async fn start(min_insync: usize) -> Arc<Cluster> {
         Cluster::start_with(min_insync, Duration::from_secs(5), MAX_LAG_MS).await
     }
 
-    /// The same, where a produce waits so long for its acks, and a follower may lag so long.
+    /// Like [`Cluster::start`], with a produce timeout and a maximum follower lag.
     pub(super) async fn start_with(min_insync: usize, timeout: Duration, max_lag_ms: u64) -> Arc<Cluster> {
         let controller_dir = tempfile::tempdir().unwrap();
         let controller = unused_controller(controller_dir.path()).await;
@@ -253,15 +253,15 @@ impl Cluster {
         tokio::task::block_in_place(|| broker.apply(&update));
     }
 
-    /// A broker hears nothing of the controller any more, and does not follow.
+    /// Isolates a broker: it gets no more metadata updates and stops fetching.
     pub(super) fn part(&self, id: i32) {
-        // What is being published is told first: it could have the broker follow again.
+        // Wait for any update that is being published, which could restart the fetcher.
         let _metadata = self.metadata.lock();
         self.deaf.lock().insert(id);
         self.broker(id).replication.leave((TOPIC, 0));
     }
 
-    /// It is back, and catches up.
+    /// Reconnects an isolated broker, which then catches up.
     pub(super) fn heal(&self, id: i32) {
         let metadata = self.metadata.lock();
         self.deaf.lock().remove(&id);
@@ -274,7 +274,7 @@ impl Cluster {
         }
     }
 
-    /// Has another replica lead.
+    /// Elects another leader.
     pub(super) fn elect(&self, leader: i32, isr: &[i32]) {
         self.publish(&[MetadataRecord::PartitionChangeRecord(PartitionChangeRecord {
             partition_id: 0,
@@ -294,7 +294,7 @@ impl Cluster {
     pub(super) async fn wait_for_isr(&self, wanted: &[i32]) {
         let began = Instant::now();
         while self.isr() != wanted {
-            assert!(began.elapsed() < PATIENCE, "the in-sync set is {:?}, not {wanted:?}", self.isr());
+            assert!(began.elapsed() < PATIENCE, "the ISR is {:?}, expected {wanted:?}", self.isr());
             tokio::time::sleep(Duration::from_millis(20)).await;
         }
     }
@@ -315,7 +315,7 @@ impl Cluster {
         Ok(appended.base_offset)
     }
 
-    /// Log end and high watermark of a replica.
+    /// Returns the log end offset and high watermark of a replica.
     pub(super) fn ends(&self, id: i32) -> (i64, i64) {
         let partition = self.partition(id);
         let inner = partition.lock();

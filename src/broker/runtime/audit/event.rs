@@ -1,4 +1,4 @@
-//! What the trail tells, and its lines: JSON objects that all have the same fields.
+//! Audit events and their format: one JSON object per line, always with the same fields.
 
 use std::sync::Arc;
 
@@ -12,24 +12,24 @@ use logbus_state::access::address_text;
 use logbus_wire::api::ApiKey;
 use logbus_wire::records::metadata::AccessControlEntryRecord;
 
-/// What can be told, as `logbus.audit.events` names it.
+/// A category of audit events, as listed in `logbus.audit.events`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Kind {
-    /// Requests for what somebody may not do.
+    /// Operations that the authorizer denied.
     Denied,
-    /// What somebody may do, and does.
+    /// Operations that the authorizer allowed.
     Allowed,
-    /// Changes of the cluster.
+    /// Changes to the cluster.
     Changes,
-    /// Logins, those that failed as well.
+    /// Authentication attempts, successful or not.
     Logins,
 }
 
 impl Kind {
-    /// All of them, in the order of their numbers.
+    /// All kinds, in discriminant order.
     pub const ALL: [Kind; 4] = [Kind::Denied, Kind::Allowed, Kind::Changes, Kind::Logins];
 
-    /// The word for it in the setting.
+    /// Returns the name used in `logbus.audit.events`.
     pub const fn word(self) -> &'static str {
         match self {
             Kind::Denied => "denied",
@@ -39,7 +39,7 @@ impl Kind {
         }
     }
 
-    /// What its lines call it.
+    /// Returns the value of the `event` field.
     const fn event(self) -> &'static str {
         match self {
             Kind::Denied | Kind::Allowed => "access",
@@ -49,70 +49,71 @@ impl Kind {
     }
 }
 
-/// An event, with who caused it.
+/// An audit event and the client that caused it.
 #[derive(Clone, Debug)]
 pub struct Event {
-    /// Who, from where, and by which API.
+    /// The principal, its address and the API that it called.
     pub origin: Arc<Origin>,
-    /// What.
+    /// The details of the event.
     pub what: What,
 }
 
-/// What happened.
+/// The details of an audit event.
 #[derive(Clone, Debug)]
 pub enum What {
-    /// Somebody wanted to do something.
+    /// An authorization result.
     Access(Access),
-    /// A request changed something, or failed to.
+    /// The changes that a request made or failed to make.
     Changes(ApiKey, Vec<Change>),
-    /// Somebody logged in, or did not get in.
+    /// An authentication attempt.
     Login(Login),
 }
 
-/// A decision of the authorizer.
+/// An authorization result.
 #[derive(Clone, Debug)]
 pub struct Access {
-    /// What somebody wanted to do.
+    /// The requested operation.
     pub operation: Operation,
-    /// To what.
+    /// The resource type.
     pub kind: ResourceType,
-    /// Its name.
+    /// The resource name.
     pub name: String,
-    /// Whether he may.
+    /// Whether the operation is allowed.
     pub is_allowed: bool,
-    /// The entry that decided.
+    /// The ACL that determined the result.
     pub entry: Option<AccessControlEntryRecord>,
-    /// Why, in words.
+    /// A human-readable explanation.
     pub reason: &'static str,
 }
 
-/// Something that changed, or was to.
+/// A change that was made or attempted.
 #[derive(Clone, Debug)]
 pub struct Change {
-    /// What was done.
+    /// The operation.
     pub operation: Operation,
-    /// To what: the words of [`ResourceType`], and those for what has no list of its own.
+    /// The resource type: a [`ResourceType`] name, or another name for resources that have no ACLs of their own.
     pub kind: &'static str,
-    /// Its name, where it has one.
+    /// The resource name, if it has one.
     pub name: Option<String>,
-    /// What became of it.
+    /// The result of the change.
     pub error: ErrorCode,
-    /// What is new, without secrets.
+    /// The new values, without secrets.
     pub changes: Map<String, Value>,
 }
 
-/// A login.
+/// An authentication attempt.
 #[derive(Clone, Debug)]
 pub struct Login {
-    /// How.
+    /// The authentication mechanism.
     pub mechanism: &'static str,
-    /// Why somebody was refused; nothing when he is in. Then the event's origin says who he is.
+    /// The reason that authentication failed. `None` on success, in which case the event's origin has the principal.
     pub refusal: Option<String>,
-    /// The user that was refused, if there is one of that name: another name may be a password in the wrong place.
+    /// The user that failed to authenticate, only if that user exists. An unknown name may be a password typed into the
+    /// wrong field.
     pub user: Option<String>,
 }
 
-/// A line. The order of the fields is that of the questions: when, what, who, what to, why.
+/// One line of the audit log. The fields are ordered as time, event, client, resource, reason.
 #[derive(Debug, Default, Serialize)]
 struct Line {
     time: String,
@@ -134,7 +135,7 @@ struct Line {
     left_out: u64,
 }
 
-/// An entry of the access control lists, with the fields that `logbus acls` gives it.
+/// Returns an ACL as JSON, with the same fields as `logbus acls`.
 pub fn entry_json(entry: &AccessControlEntryRecord) -> Value {
     serde_json::json!({
         "resource_type": ResourceType::from_code(entry.resource_type).name(),
@@ -148,7 +149,7 @@ pub fn entry_json(entry: &AccessControlEntryRecord) -> Value {
 }
 
 impl Event {
-    /// What kind of event it is.
+    /// Returns the category of the event.
     pub const fn kind(&self) -> Kind {
         match &self.what {
             What::Access(access) if access.is_allowed => Kind::Allowed,
@@ -158,7 +159,7 @@ impl Event {
         }
     }
 
-    /// Appends its lines.
+    /// Appends the event's lines to `out`.
     pub fn write(self, time: TimestampMs, node: i32, out: &mut Vec<u8>) {
         let (event, origin) = (self.kind().event(), self.origin);
         let line = || Line {
@@ -217,14 +218,15 @@ impl Event {
     }
 }
 
-/// Appends the line that counts events which got none.
+/// Appends a line that reports the number of dropped events.
 pub fn write_left_out(kind: Kind, count: u64, time: TimestampMs, node: i32, out: &mut Vec<u8>) {
     let (event, left_out) = (kind.event(), count);
-    let reason = Some("more came than logbus.audit.lines.per.minute, or than could be written".to_owned());
+    let reason =
+        Some("events exceeded logbus.audit.lines.per.minute, or arrived faster than they could be written".to_owned());
     put(out, &Line { event, outcome: "left-out", reason, left_out, ..Line::of(time, node) });
 }
 
-/// Whether a request got what it wanted.
+/// Returns the `outcome` field for a request's error code.
 const fn outcome_of(error: ErrorCode) -> &'static str {
     match error {
         ErrorCode::None => "done",
@@ -233,7 +235,7 @@ const fn outcome_of(error: ErrorCode) -> &'static str {
     }
 }
 
-/// Whether an error says that somebody lacks a right.
+/// Returns whether an error code is an authorization failure.
 pub const fn is_denial(error: ErrorCode) -> bool {
     matches!(
         error,
@@ -253,7 +255,7 @@ impl Line {
 }
 
 fn put(out: &mut Vec<u8>, line: &Line) {
-    // Texts and numbers: there is nothing in it that JSON does not have.
+    // Serialization cannot fail: a line contains only strings and numbers.
     if serde_json::to_writer(&mut *out, line).is_ok() {
         out.push(b'\n');
     }
@@ -283,7 +285,7 @@ mod tests {
             name: "orders".into(),
             is_allowed: false,
             entry: Some(entry),
-            reason: "an entry denies it",
+            reason: "an ACL denies it",
         };
         let change = Change {
             operation: Operation::Create,

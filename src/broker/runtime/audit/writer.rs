@@ -1,4 +1,4 @@
-//! The thread that writes the trail, so that nobody waits for a disk or a reader.
+//! The thread that writes the audit log, so that requests never wait for a disk or a slow reader.
 
 use std::fs::{File, OpenOptions};
 use std::io::{self, Write as _};
@@ -12,26 +12,26 @@ use super::event::write_left_out;
 use super::{Note, Shared};
 use logbus_model::{BrokerId, TimestampMs};
 
-/// How long a count of what was left out may wait.
+/// Maximum delay before a count of dropped events is written.
 const TICK: Duration = Duration::from_secs(1);
-/// Bytes that are written at once, when so many wait.
+/// Size at which buffered lines are written.
 const BATCH: usize = 64 * 1024;
 
-/// Where lines go.
+/// The destination of the audit log.
 pub(super) enum Target {
-    /// For whoever started the broker.
+    /// The broker's standard output.
     Stdout,
-    /// A file, and where it was when it was opened.
+    /// An open file and the path that it was opened at.
     File(PathBuf, File),
 }
 
 impl Target {
-    /// Opens what `logbus.audit.file` names.
+    /// Opens the destination that `logbus.audit.file` names.
     pub(super) fn open(name: &str) -> io::Result<Target> {
         if name == "-" { Ok(Target::Stdout) } else { Ok(Target::File(name.into(), open(Path::new(name))?)) }
     }
 
-    /// Follows the name: a file that was moved away is left to whoever did that.
+    /// Reopens the path if the file was renamed or deleted, as by log rotation.
     fn follow(&mut self) -> io::Result<()> {
         let Target::File(path, file) = self else { return Ok(()) };
         let here = file.metadata().map(|own| (own.dev(), own.ino()))?;
@@ -54,22 +54,22 @@ impl Target {
 }
 
 fn open(path: &Path) -> io::Result<File> {
-    // Who may do what is not for everybody to read.
+    // The audit log reveals ACLs, so it must not be world-readable.
     OpenOptions::new().append(true).create(true).mode(0o640).open(path)
 }
 
-/// What the thread works with.
+/// The state of the writer thread.
 pub(super) struct Writer {
     pub(super) node: BrokerId,
     pub(super) target: Target,
     pub(super) queue: Receiver<Note>,
     pub(super) shared: Weak<Shared>,
-    /// Lines that could not be written since the last that could.
+    /// Number of lines lost since the last successful write.
     pub(super) lost: usize,
 }
 
 impl Writer {
-    /// Writes until the queue has no other end.
+    /// Writes events until the queue is closed.
     pub(super) fn run(mut self) {
         let (node, mut lines) = (self.node.get(), Vec::new());
         loop {
@@ -99,18 +99,18 @@ impl Writer {
         if lines.is_empty() {
             return;
         }
-        // What a write that failed has left of a line ends there.
+        // Terminate any partial line that a failed write left behind.
         let after = if self.lost > 0 { &b"\n"[..] } else { &[] };
         let written = self.target.follow().and_then(|()| self.target.write(&[after, lines].concat()));
         match written {
             Ok(()) if self.lost > 0 => {
-                tracing::warn!(lost = self.lost, "the audit trail is written again, and lacks some lines");
+                tracing::warn!(lost = self.lost, "resumed writing the audit log; some lines were lost");
                 self.lost = 0;
             }
             Ok(()) => {}
             Err(error) => {
                 if self.lost == 0 {
-                    tracing::error!(%error, "the audit trail cannot be written: its lines are lost until it can");
+                    tracing::error!(%error, "cannot write the audit log; lines are lost until writing succeeds again");
                 }
                 self.lost += lines.iter().filter(|byte| **byte == b'\n').count();
             }
@@ -123,7 +123,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_file_that_is_moved_away_is_begun_anew() {
+    fn reopens_the_file_after_rotation() {
         let home = tempfile::tempdir().unwrap();
         let (path, moved) = (home.path().join("audit.json"), home.path().join("audit.json.1"));
         let mut target = Target::open(path.to_str().unwrap()).unwrap();
@@ -131,7 +131,7 @@ mod tests {
         put("one\n");
         std::fs::rename(&path, &moved).unwrap();
         put("two\n");
-        // Cut to nothing in its place, as `copytruncate` does.
+        // Truncate in place, as logrotate's `copytruncate` does.
         std::fs::File::options().write(true).open(&path).unwrap().set_len(0).unwrap();
         put("three\n");
         let read = |path| std::fs::read_to_string(path).unwrap();

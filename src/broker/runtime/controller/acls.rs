@@ -1,4 +1,4 @@
-//! Access control lists, as the controller is asked to change them.
+//! Controller commands for ACLs.
 
 use super::{Answered, Controller};
 use logbus_model::Uuid;
@@ -7,18 +7,18 @@ use logbus_wire::messages::create_acls::{CreateAclsRequest, CreateAclsResponse};
 use logbus_wire::messages::delete_acls::{DeleteAclsRequest, DeleteAclsResponse};
 
 impl Controller {
-    /// Decides CreateAcls.
+    /// Handles CreateAcls.
     ///
     /// # Errors
-    /// NOT_CONTROLLER, POLICY_VIOLATION; every other refusal is in the answer.
+    /// NOT_CONTROLLER, POLICY_VIOLATION. Other errors are in the response.
     pub async fn create_acls(&self, request: CreateAclsRequest) -> Result<Answered<CreateAclsResponse>, Refusal> {
         self.decide(move |active, _| create_acls(&active.ctx(), &request, &mut Uuid::random)).await
     }
 
-    /// Decides DeleteAcls.
+    /// Handles DeleteAcls.
     ///
     /// # Errors
-    /// As [`Controller::create_acls`].
+    /// See [`Controller::create_acls`].
     pub async fn delete_acls(&self, request: DeleteAclsRequest) -> Result<Answered<DeleteAclsResponse>, Refusal> {
         self.decide(move |active, _| delete_acls(&active.ctx(), &request)).await
     }

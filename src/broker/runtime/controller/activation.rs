@@ -1,4 +1,4 @@
-//! What a controller writes down first when it begins to lead.
+//! The records that a controller writes when it becomes active.
 
 use std::path::Path;
 
@@ -10,15 +10,14 @@ use logbus_state::controller::Decision;
 use logbus_state::metadata::{ConfigKind, ELR_FEATURE, bootstrap_records};
 use logbus_wire::records::metadata::{AbortTransactionRecord, ConfigRecord, MetadataRecord};
 
-/// Ends the transaction that an earlier controller began and did not live to end (KIP-868): nothing that it wrote in it
-/// holds.
+/// Aborts a metadata transaction that a previous controller left open (KIP-868), which discards its records.
 pub(super) fn abort_transaction() -> Decision<()> {
     let reason = "another controller took over".to_owned();
     let record = AbortTransactionRecord { reason: Some(reason) };
     Decision { records: vec![MetadataRecord::AbortTransactionRecord(record)], answer: () }
 }
 
-/// The first records of a new cluster, and this controller's registration where it is new or changed.
+/// Returns the bootstrap records if the cluster is new, and this controller's registration if it is new or changed.
 pub(super) fn activation(active: &Active) -> Decision<()> {
     let mut records = Vec::new();
     if active.tip.features().metadata_version() == 0 {
@@ -27,7 +26,8 @@ pub(super) fn activation(active: &Active) -> Decision<()> {
             matches!(record, MetadataRecord::FeatureLevelRecord(r) if r.name == ELR_FEATURE && r.feature_level > 0)
         });
         if elr {
-            // KIP-966 wants one minimum for all: it is written down once, so that a broker's file cannot change it.
+            // KIP-966 requires a cluster-wide `min.insync.replicas`. Writing it once keeps a broker's properties file
+            // from changing it.
             let name = "min.insync.replicas";
             records.push(MetadataRecord::ConfigRecord(ConfigRecord {
                 resource_type: ConfigKind::Broker.code(),
@@ -44,7 +44,8 @@ pub(super) fn activation(active: &Active) -> Decision<()> {
     Decision { records, answer: () }
 }
 
-/// The first records that `kafka-storage` wrote for this cluster: beside the log until 4.3, in the snapshot before it since.
+/// Reads the bootstrap records that `kafka-storage` wrote. They are next to the log before Kafka 4.3, and in the
+/// initial snapshot since.
 fn bootstrap(dir: &Path) -> Vec<MetadataRecord> {
     let paths = [dir.join(METADATA_DIR).join(FIRST_CHECKPOINT.file_name()), dir.join(BOOTSTRAP_CHECKPOINT)];
     for path in &paths {
@@ -52,7 +53,7 @@ fn bootstrap(dir: &Path) -> Vec<MetadataRecord> {
             Ok(records) if records.is_empty() => {}
             Ok(records) => return records,
             Err(error) if error.is_not_found() => {}
-            Err(error) => tracing::warn!("{error}; beginning with this release's own features"),
+            Err(error) => tracing::warn!("{error}; bootstrapping with the default feature levels of this release"),
         }
     }
     bootstrap_records()
@@ -93,7 +94,7 @@ mod tests {
     }
 
     #[test]
-    fn a_cluster_begins_with_the_release_it_was_formatted_for_whichever_kafka_formatted_it() {
+    fn bootstraps_from_either_checkpoint_location() {
         let dir = tempfile::tempdir().unwrap();
         assert_eq!(first_level(dir.path()), LATEST_METADATA_VERSION);
         write(&dir.path().join(BOOTSTRAP_CHECKPOINT), 19);

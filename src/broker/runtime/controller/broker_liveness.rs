@@ -1,9 +1,10 @@
-//! Brokers that fall silent. One whose process is gone is fenced at once; others when their sessions end.
+//! Broker liveness. A broker whose process has exited is fenced immediately; any other is fenced when its session
+//! expires.
 //!
-//! A machine that runs answers for a process that does not: it closes the connections that the process had, and refuses
-//! new ones. So a broker that was killed, or crashed, need not be waited for, which Kafka does. When the whole machine or
-//! the network is gone nobody refuses anything, and the session decides, as it does there. A broker that is fenced by
-//! mistake (something else refuses connections in its name) is let in again with its next heartbeat.
+//! When a process dies, its host closes its connections and refuses new ones. So there is no need to wait for the
+//! session timeout, as Kafka does, after a broker crashed or was killed. If the host or the network is down, nothing
+//! refuses connections and the session timeout applies, as in Kafka. A broker that is fenced by mistake, because
+//! something else refuses connections at its address, is unfenced on its next heartbeat.
 
 use std::future::Future;
 use std::io::ErrorKind;
@@ -17,13 +18,13 @@ use super::{Controller, Desk, Job};
 use logbus_model::{BrokerId, TimestampMs};
 use logbus_state::controller::fence_broker;
 
-/// Pauses before each look at a broker's ports: a process that ends closes them one after the other.
+/// Delay before each probe of a broker's ports. An exiting process closes its ports one at a time.
 const LOOKS: [Duration; 3] = [Duration::ZERO, Duration::from_millis(50), Duration::from_millis(250)];
-/// How long a port may take to refuse.
+/// Connect timeout of a probe.
 const PATIENCE: Duration = Duration::from_secs(1);
 
-/// The connection through which a broker sends its heartbeats. When it ends, the controller looks whether the broker is
-/// still there.
+/// A guard for the connection that carries a broker's heartbeats. When it is dropped, the controller probes whether the
+/// broker is still running.
 #[derive(Debug)]
 pub struct Lifeline {
     controller: Controller,
@@ -31,12 +32,12 @@ pub struct Lifeline {
 }
 
 impl Lifeline {
-    /// For the connection on which a heartbeat came.
+    /// Creates a guard for the connection that a heartbeat arrived on.
     pub const fn new(controller: Controller, broker: BrokerId) -> Lifeline {
         Lifeline { controller, broker }
     }
 
-    /// Whose heartbeats it carries.
+    /// Returns the broker whose heartbeats the connection carries.
     pub const fn broker(&self) -> BrokerId {
         self.broker
     }
@@ -46,19 +47,19 @@ impl Drop for Lifeline {
     fn drop(&mut self) {
         let broker = self.broker;
         let look: Job = Box::new(move |desk| desk.look_for(broker));
-        // With a full queue the broker is looked for once it is late.
+        // If the queue is full, the broker is probed once its heartbeat is late.
         drop(self.controller.jobs.try_send(look));
     }
 }
 
 impl Desk {
-    /// Fences brokers whose sessions have ended, and looks for those that are late.
+    /// Fences brokers whose sessions have expired, and probes those whose heartbeat is late.
     pub(super) fn mind_the_silent(&mut self) {
         let Some(active) = &mut self.active else { return };
         let now = TimestampMs::steady();
         let (expired, late) = (active.sessions.expired(now), active.sessions.take_late(now));
         for id in expired {
-            tracing::warn!(broker = id.get(), "fencing a broker that has not been heard of");
+            tracing::warn!(broker = id.get(), "broker fenced: its session expired without a heartbeat");
             self.fence(id);
         }
         for id in late {
@@ -66,7 +67,7 @@ impl Desk {
         }
     }
 
-    /// Looks whether the process of an unfenced broker still exists, and fences the broker if not.
+    /// Probes whether the process of an unfenced broker is still running, and fences the broker if not.
     pub(super) fn look_for(&self, id: BrokerId) {
         let Some(active) = &self.active else { return };
         let (Some(heard), Some(broker)) = (active.sessions.last_heard(id), active.tip.broker(id)) else { return };
@@ -81,7 +82,7 @@ impl Desk {
                 if is_silent(desk) == Some(heard) {
                     tracing::warn!(
                         broker = id.get(),
-                        "fencing a broker whose process is gone: its ports refuse connections"
+                        "broker fenced: its ports refuse connections, so its process has exited"
                     );
                     desk.fence(id);
                 }
@@ -92,7 +93,7 @@ impl Desk {
         });
     }
 
-    /// Fences a broker, and ends its session: a new process may register in its place at once.
+    /// Fences a broker and removes its session, so that a new process can register immediately.
     fn fence(&mut self, id: BrokerId) {
         let (reply, _) = oneshot::channel();
         self.work(
@@ -105,7 +106,7 @@ impl Desk {
     }
 }
 
-/// Whether every endpoint refuses connections, now or in a moment.
+/// Returns whether every endpoint refuses connections, retrying briefly.
 async fn is_gone<F: Future<Output = bool>>(endpoints: &[(String, u16)], refuses: impl Fn(String, u16) -> F) -> bool {
     for pause in LOOKS {
         sleep(pause).await;
@@ -125,7 +126,7 @@ async fn is_gone<F: Future<Output = bool>>(endpoints: &[(String, u16)], refuses:
 
 async fn refuses(host: String, port: u16) -> bool {
     let connecting = timeout(PATIENCE, TcpStream::connect((host, port)));
-    matches!(connecting.await, Ok(Err(fault)) if fault.kind() == ErrorKind::ConnectionRefused)
+    matches!(connecting.await, Ok(Err(error)) if error.kind() == ErrorKind::ConnectionRefused)
 }
 
 #[cfg(test)]
@@ -139,7 +140,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_broker_is_gone_when_all_its_ports_refuse_be_it_a_moment_later() {
+    async fn broker_is_dead_once_all_ports_refuse_connections() {
         let one = |port| move |_: String, p| std::future::ready(p == port);
         assert!(is_gone(&endpoints(&[1]), one(1)).await);
         assert!(!is_gone(&endpoints(&[1, 2]), one(1)).await);
@@ -153,7 +154,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_port_refuses_when_nobody_listens() {
+    async fn closed_port_refuses_connections() {
         let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
         let port = listener.local_addr().unwrap().port();
         assert!(!refuses("127.0.0.1".to_owned(), port).await);

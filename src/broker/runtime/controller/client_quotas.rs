@@ -1,4 +1,4 @@
-//! Client quotas, as the controller is asked to change them.
+//! Controller commands for client quotas.
 
 use std::collections::BTreeSet;
 
@@ -8,10 +8,10 @@ use logbus_state::controller::{Refusal, alter_client_quotas};
 use logbus_wire::messages::alter_client_quotas::{AlterClientQuotasRequest, AlterClientQuotasResponse};
 
 impl Controller {
-    /// Decides AlterClientQuotas.
+    /// Handles AlterClientQuotas.
     ///
     /// # Errors
-    /// NOT_CONTROLLER, POLICY_VIOLATION; every other refusal is in the answer.
+    /// NOT_CONTROLLER, POLICY_VIOLATION. Other errors are in the response.
     pub async fn alter_client_quotas(
         &self,
         request: AlterClientQuotasRequest,

@@ -1,4 +1,4 @@
-//! What operators ask of the controller about where partitions lie, who leads them, and what the cluster can do.
+//! Controller commands for reassignments, leader elections, features and node registrations.
 
 use super::{Answered, Controller};
 use crate::runtime::quorum::VoterChange;
@@ -21,10 +21,10 @@ use logbus_wire::messages::unregister_controller::{UnregisterControllerRequest, 
 use logbus_wire::messages::update_features::{FeatureUpdateKey, UpdateFeaturesRequest, UpdateFeaturesResponse};
 
 impl Controller {
-    /// Decides AlterPartitionReassignments.
+    /// Handles AlterPartitionReassignments.
     ///
     /// # Errors
-    /// `NOT_CONTROLLER`; every other refusal is in the answer.
+    /// `NOT_CONTROLLER`. Other errors are in the response.
     pub async fn alter_partition_reassignments(
         &self,
         request: AlterPartitionReassignmentsRequest,
@@ -32,7 +32,7 @@ impl Controller {
         self.decide(move |active, _| Ok(alter_partition_reassignments(&active.ctx(), &request))).await
     }
 
-    /// Lists the reassignments that go on.
+    /// Lists the reassignments in progress.
     ///
     /// # Errors
     /// `NOT_CONTROLLER`.
@@ -43,10 +43,10 @@ impl Controller {
         self.decide(move |active, _| Ok(Decision::only(list_partition_reassignments(&active.tip, &request)))).await
     }
 
-    /// Decides ElectLeaders.
+    /// Handles ElectLeaders.
     ///
     /// # Errors
-    /// `NOT_CONTROLLER`; every other refusal is in the answer, whose text travels back to the broker that was asked.
+    /// `NOT_CONTROLLER`. Other errors are in the response, so that their messages reach the forwarding broker.
     pub async fn elect_leaders(&self, request: ElectLeadersRequest) -> Result<Answered<ElectLeadersResponse>, Refusal> {
         let named = request.topic_partitions.clone().unwrap_or_default();
         match self.decide(move |active, _| elect_leaders(&active.ctx(), &request)).await {
@@ -57,17 +57,17 @@ impl Controller {
         }
     }
 
-    /// Decides UpdateFeatures.
+    /// Handles UpdateFeatures.
     ///
     /// # Errors
-    /// `NOT_CONTROLLER`; every other refusal is in the answer.
+    /// `NOT_CONTROLLER`. Other errors are in the response.
     pub async fn update_features(
         &self,
         request: UpdateFeaturesRequest,
     ) -> Result<Answered<UpdateFeaturesResponse>, Refusal> {
         let status = self.quorum.status();
         let voters: Vec<BrokerId> = status.voters.iter().map(|voter| voter.id).collect();
-        // Voters of kraft.version 0 are named by the properties file, which knows no directories.
+        // With kraft.version 0, the voters come from the properties file, which has no directory ids.
         let kraft_version = i16::from(status.voters.iter().all(|voter| voter.directory_id != Uuid::ZERO));
         let node = self.node_id;
         let is_asked = |update: &FeatureUpdateKey| update.feature == KRAFT_FEATURE && update.max_version_level > 0;
@@ -91,10 +91,10 @@ impl Controller {
         Ok(decided)
     }
 
-    /// Decides UnregisterBroker.
+    /// Handles UnregisterBroker.
     ///
     /// # Errors
-    /// `NOT_CONTROLLER`; every other refusal is in the answer, where its reason has a place.
+    /// `NOT_CONTROLLER`. Other errors are in the response, which has a field for the message.
     pub async fn unregister_broker_request(
         &self,
         request: UnregisterBrokerRequest,
@@ -111,10 +111,10 @@ impl Controller {
         }
     }
 
-    /// Decides UnregisterController.
+    /// Handles UnregisterController.
     ///
     /// # Errors
-    /// `NOT_CONTROLLER`; every other refusal is in the answer, where its reason has a place.
+    /// `NOT_CONTROLLER`. Other errors are in the response, which has a field for the message.
     pub async fn unregister_controller_request(
         &self,
         request: UnregisterControllerRequest,
@@ -135,11 +135,11 @@ impl Controller {
         }
     }
 
-    /// Decides AssignReplicasToDirs.
+    /// Handles AssignReplicasToDirs.
     ///
     /// # Errors
-    /// `NOT_CONTROLLER`, `STALE_BROKER_EPOCH`, `BROKER_ID_NOT_REGISTERED`, `UNSUPPORTED_VERSION` while the cluster has no
-    /// directories; every other refusal is in the answer.
+    /// `NOT_CONTROLLER`, `STALE_BROKER_EPOCH`, `BROKER_ID_NOT_REGISTERED`, or `UNSUPPORTED_VERSION` if the cluster does
+    /// not support directory assignments yet. Other errors are in the response.
     pub async fn assign_replicas_to_dirs(
         &self,
         request: AssignReplicasToDirsRequest,

@@ -1,4 +1,4 @@
-//! The task behind the handle: it decides, proposes the records, and follows who leads.
+//! The controller's event loop: it processes commands, proposes their records and tracks quorum leadership.
 
 use std::future::Future;
 use std::pin::Pin;
@@ -17,15 +17,15 @@ use logbus_state::metadata::{ApplyError, LogPosition, MetadataChanges, MetadataI
 use logbus_state::quotas::MutationQuotas;
 use logbus_wire::records::metadata::MetadataRecord;
 
-/// What the controller has while it leads. Dropped, never rolled back, when it does not.
+/// The state of the active controller. It is dropped, never rolled back, when leadership is lost.
 pub(super) struct Active {
     pub(super) epoch: LeaderEpoch,
-    /// The committed image with every proposal since.
+    /// The committed image with all later proposals applied.
     pub(super) tip: MetadataImage,
     pub(super) sessions: BrokerSessions,
-    /// What comes again and again.
+    /// Periodic tasks.
     pub(super) tasks: Vec<upkeep::Task>,
-    /// What clients may still have created and deleted.
+    /// Controller mutation quotas.
     pub(super) mutations: MutationQuotas,
     pub(super) settings: ControllerSettings,
     pub(super) rules: Arc<dyn ConfigRules>,
@@ -36,7 +36,7 @@ impl Active {
         Context { image: &self.tip, rules: &*self.rules, defaults: self.settings.defaults }
     }
 
-    /// Moves the tip over a command's records, as the log will hold them.
+    /// Applies a command's records to the tip, and advances its offset as the log will.
     fn advance(&mut self, records: &[MetadataRecord], padded: bool) -> Result<(), ApplyError> {
         let mut next = self.tip.clone();
         for record in records {
@@ -54,7 +54,7 @@ impl Active {
 type Outcome = Option<Result<Offset, Refusal>>;
 type Finish = Box<dyn FnOnce(Result<Offset, Refusal>) + Send>;
 
-/// A command whose records are to be proposed, and what to do when they are committed.
+/// A command whose records are waiting to be proposed, with the callback to run when they are committed.
 pub(super) struct Staged {
     records: Vec<MetadataRecord>,
     /// Whether a NoOpRecord precedes them.
@@ -65,14 +65,14 @@ pub(super) struct Staged {
 
 pub(super) struct Desk {
     pub(super) times: Arc<ControllerTimes>,
-    /// Its own queue, for what it has others find out.
+    /// The event loop's own queue, through which background tasks report results.
     pub(super) jobs: mpsc::WeakSender<Job>,
     pub(super) settings: ControllerSettings,
     pub(super) rules: Arc<dyn ConfigRules>,
     pub(super) quorum: Arc<dyn Quorum>,
     pub(super) metadata: Arc<MetadataCache>,
     pub(super) active: Option<Active>,
-    /// The last other node that led, as far as this one saw.
+    /// The last other node that this node saw as leader.
     pub(super) predecessor: Option<BrokerId>,
     pub(super) staged: Vec<Staged>,
     pub(super) proposals: Arc<Proposals>,
@@ -80,11 +80,11 @@ pub(super) struct Desk {
     pub(super) last_proposal: Option<watch::Receiver<Outcome>>,
 }
 
-/// What was proposed and is not settled yet.
+/// Proposals whose outcome is not known yet.
 #[derive(Debug, Default)]
 pub(super) struct Proposals {
     open: AtomicUsize,
-    /// One was not committed: the tip holds what the log does not.
+    /// Whether a proposal failed to commit, so that the tip contains records that the log does not.
     lost: AtomicBool,
     settled: Notify,
 }
@@ -121,18 +121,18 @@ impl Desk {
         // No snapshot precedes the records that bootstrap the cluster.
         let padded = records.len() > 1 && active.tip.features().metadata_version() > 0;
         if let Err(fault) = active.advance(&records, padded) {
-            tracing::error!("the controller decided what its own state contradicts: {fault}");
+            tracing::error!("the controller generated records that cannot be applied to its metadata image: {fault}");
             let _ = reply.send(Err(ErrorCode::UnknownServerError.into()));
             return;
         }
         let finish: Finish = Box::new(move |result| {
             let _ = reply.send(result.map(|offset| Answered { answer, offset }));
         });
-        // An answer without records may rest on records that are not committed yet: it waits for them all the same.
+        // A response without records may depend on uncommitted records, so it also waits for their commit.
         self.staged.push(Staged { records, padded, end: active.tip.offset(), finish });
     }
 
-    /// Proposes what is staged; commands that wait together are written together.
+    /// Proposes the staged commands. Commands that were queued together are written together.
     async fn propose(&mut self) {
         for staged in std::mem::take(&mut self.staged) {
             let Some(active) = &self.active else {
@@ -193,9 +193,9 @@ impl Desk {
         });
     }
 
-    /// Lets the tip and the published image be one, once everything proposed is in it: else each would keep its own
-    /// copy of whatever changed since this controller began. What the quorum writes by itself, a change of its voters,
-    /// takes offsets too: the image may be further than the tip.
+    /// Replaces the tip with the published image once that contains every proposal. Otherwise each would keep its own
+    /// copy of everything that changed since activation. The image may be ahead of the tip, because voter changes
+    /// written by the quorum also take offsets.
     fn share(&mut self) {
         let image = self.metadata.peek();
         if let Some(active) = &mut self.active
@@ -213,7 +213,7 @@ impl Desk {
         }
     }
 
-    /// Takes over, or steps back, as the quorum says.
+    /// Activates or deactivates the controller after a change of quorum leadership.
     fn follow(&mut self, now: Leadership) {
         let is_active = self.active.as_ref().is_some_and(|active| active.epoch == now.epoch);
         if !now.active {
@@ -229,7 +229,7 @@ impl Desk {
             return;
         }
         if self.proposals.open.load(Ordering::Acquire) > 0 {
-            // What this controller proposed before may yet come, and belongs into the image that it begins from.
+            // Earlier proposals of this controller may still commit, and must be in the image that it starts from.
             return;
         }
         self.proposals.lost.store(false, Ordering::Release);
@@ -237,13 +237,13 @@ impl Desk {
         let mut tip = (*self.metadata.image()).clone();
         let open = self.quorum.open_transaction();
         if let Some(end) = open {
-            // The image is that of before the transaction; the log goes on behind what stands of it.
+            // The image excludes the open transaction, but the log continues after the transaction's records.
             tip = tip.at(LogPosition { offset: end, epoch: now.epoch });
         }
         let mut sessions = BrokerSessions::new(self.settings.session_timeout_ms);
         let started = TimestampMs::steady();
-        // Every broker that may be alive gets a whole session to find the new controller. That of this very node as well:
-        // it may be none any more.
+        // Give every unfenced broker a full session to find the new controller. This includes this node, which may no
+        // longer have the broker role.
         for broker in tip.brokers().filter(|broker| !broker.fenced) {
             sessions.expect(broker.id, broker.fenced, started);
         }
@@ -253,14 +253,14 @@ impl Desk {
         self.active = Some(Active { epoch: now.epoch, tip, sessions, tasks, mutations, settings, rules });
         tracing::info!(epoch = now.epoch.get(), "became the active controller");
         if open.is_some() {
-            tracing::warn!("an earlier controller left a metadata transaction open; it is aborted");
+            tracing::warn!("aborting a metadata transaction that the previous controller left open");
             let (reply, _) = oneshot::channel();
             self.work(|_, _| Ok(activation::abort_transaction()), reply);
         }
         let (reply, _) = oneshot::channel();
         self.work(|active, _| Ok(activation::activation(active)), reply);
         if let Some(id) = self.predecessor.take() {
-            // It lost the lead for a reason: if that was its end, the broker beside it went as well.
+            // If the previous controller lost leadership because its process died, the broker in that process died too.
             self.look_for(id);
         }
     }
@@ -310,7 +310,7 @@ async fn settle(committed: Committed, expected: Offset, finish: Finish, proposal
     {
         // Broker epochs are taken from the expected offset. A later offset is normal after a voter change and keeps them
         // unique and ascending; an earlier one would not.
-        tracing::warn!(%offset, %expected, "records of the controller did not land where it expected them");
+        tracing::warn!(%offset, %expected, "controller records were committed at a lower offset than expected");
     }
     finish(result.map_err(|error| refusal_of(&error)));
 }

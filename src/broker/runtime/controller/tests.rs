@@ -1,4 +1,4 @@
-//! The controller with its quorum and a broker's registration, on real files: what one node does from its first start.
+//! Tests of a single node from its first start: the controller, its quorum and broker registration, on real files.
 
 use std::path::Path;
 use std::time::Duration;
@@ -23,7 +23,7 @@ use logbus_wire::messages::unregister_controller::UnregisterControllerRequest;
 use logbus_wire::messages::update_features::{FeatureUpdateKey, UpdateFeaturesRequest};
 use logbus_wire::records::metadata::TopicRecord;
 
-/// Looks, milliseconds apart, before a test gives up: minutes, which only one that hangs waits for.
+/// Number of polls before a test fails. They add up to minutes, so only a hung test reaches the limit.
 const POLLS: i32 = 20_000;
 
 const CLUSTER: &str = "MkU3OEVBNTcwNTJENDM2Qg";
@@ -52,7 +52,7 @@ fn format(dir: &Path) {
     format_storage(&request, &mut || Uuid(7_777)).unwrap();
 }
 
-/// A controller alone.
+/// Starts a controller without a broker.
 async fn start_controller(dir: &Path, session_timeout_ms: i64) -> (Controller, Arc<MetadataCache>) {
     format(dir);
     let settings = QuorumSettings {
@@ -134,7 +134,7 @@ impl Node {
 }
 
 #[tokio::test]
-async fn a_lone_node_bootstraps_registers_and_creates_topics() {
+async fn standalone_node_bootstraps_registers_and_creates_topics() {
     let dir = tempfile::tempdir().unwrap();
     let node = Node::start(dir.path(), -1).await;
     let image = node.metadata.image();
@@ -146,12 +146,12 @@ async fn a_lone_node_bootstraps_registers_and_creates_topics() {
     );
     assert_eq!(node.create("orders", 6).await, 0);
     assert_eq!(node.metadata.image().partition("orders", 5).map(|p| p.leader), Some(BrokerId(1)));
-    assert_eq!(node.create("orders", 6).await, 36, "the second finds what the first made");
+    assert_eq!(node.create("orders", 6).await, 36, "the topic already exists");
     node.controller.quorum().shutdown().await;
 }
 
 #[tokio::test]
-async fn topics_and_settings_survive_a_clean_restart_and_partitions_are_led_again() {
+async fn topics_configs_and_leadership_survive_a_clean_restart() {
     let dir = tempfile::tempdir().unwrap();
     let node = Node::start(dir.path(), -1).await;
     node.create("orders", 3).await;
@@ -179,7 +179,7 @@ async fn topics_and_settings_survive_a_clean_restart_and_partitions_are_led_agai
 }
 
 #[tokio::test]
-async fn commands_at_once_are_decided_one_after_the_other() {
+async fn concurrent_commands_are_processed_sequentially() {
     let dir = tempfile::tempdir().unwrap();
     let node = Arc::new(Node::start(dir.path(), -1).await);
     let tasks: Vec<_> = (0..20)
@@ -199,7 +199,7 @@ async fn commands_at_once_are_decided_one_after_the_other() {
 }
 
 #[tokio::test]
-async fn producer_ids_are_given_out_once_also_over_a_restart() {
+async fn producer_ids_are_unique_across_restarts() {
     let dir = tempfile::tempdir().unwrap();
     let mut given = Vec::new();
     for _ in 0..2 {
@@ -217,7 +217,7 @@ async fn producer_ids_are_given_out_once_also_over_a_restart() {
 }
 
 #[tokio::test]
-async fn a_transaction_that_its_controller_did_not_end_is_aborted_by_the_next() {
+async fn new_controller_aborts_an_open_metadata_transaction() {
     let dir = tempfile::tempdir().unwrap();
     let node = Node::start(dir.path(), -1).await;
     node.create("orders", 1).await;
@@ -241,7 +241,7 @@ async fn a_transaction_that_its_controller_did_not_end_is_aborted_by_the_next() 
 }
 
 #[tokio::test]
-async fn what_operators_ask_of_the_cluster_is_decided_and_committed() {
+async fn admin_requests_are_processed_and_committed() {
     let dir = tempfile::tempdir().unwrap();
     let node = Node::start(dir.path(), -1).await;
     node.create("orders", 1).await;
@@ -251,7 +251,7 @@ async fn what_operators_ask_of_the_cluster_is_decided_and_committed() {
     let elected = node.link.forward(&Origin::someone(), all).await.unwrap().answer;
     assert_eq!(elected.replica_election_results.len(), 1);
     assert!(elected.replica_election_results[0].partition_result.is_empty());
-    // What is refused as a whole is in the answer too: an envelope has no room for its text.
+    // Top-level errors are also in the response, because an Envelope cannot carry an error message.
     let asked = vec![TopicPartitions { topic: "orders".into(), partitions: vec![0] }];
     let odd = ElectLeadersRequest { election_type: 7, topic_partitions: Some(asked), ..ElectLeadersRequest::default() };
     let refused = node.controller.elect_leaders(odd).await.unwrap().answer;
@@ -277,7 +277,7 @@ async fn what_operators_ask_of_the_cluster_is_decided_and_committed() {
 }
 
 #[tokio::test]
-async fn a_broker_that_its_controllers_node_is_no_more_is_fenced() {
+async fn fences_a_colocated_broker_that_does_not_restart() {
     let dir = tempfile::tempdir().unwrap();
     let node = Node::start(dir.path(), -1).await;
     assert!(node.metadata.image().broker(BrokerId(1)).unwrap().is_active());

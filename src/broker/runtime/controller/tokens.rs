@@ -1,4 +1,4 @@
-//! Delegation tokens, as the controller is asked to change them.
+//! Controller commands for delegation tokens.
 
 use super::{Answered, Controller};
 use logbus_model::{Principal, TimestampMs, Uuid};
@@ -8,26 +8,26 @@ use logbus_wire::messages::expire_delegation_token::{ExpireDelegationTokenReques
 use logbus_wire::messages::renew_delegation_token::{RenewDelegationTokenRequest, RenewDelegationTokenResponse};
 
 impl Controller {
-    /// Decides CreateDelegationToken for whoever asks.
+    /// Handles CreateDelegationToken for the requesting principal.
     ///
     /// # Errors
-    /// NOT_CONTROLLER; every other refusal is in the answer.
+    /// NOT_CONTROLLER. Other errors are in the response.
     pub async fn create_token(
         &self,
         request: CreateDelegationTokenRequest,
         who: Principal,
     ) -> Result<Answered<CreateDelegationTokenResponse>, Refusal> {
-        // Tokens outlive the process: their times are those of the calendar.
+        // Tokens outlive the process, so they use wall-clock time.
         self.decide(move |active, _| {
             Ok(create_token(&active.ctx(), &request, &who, TimestampMs::now(), Uuid::random()))
         })
         .await
     }
 
-    /// Decides RenewDelegationToken for whoever asks.
+    /// Handles RenewDelegationToken for the requesting principal.
     ///
     /// # Errors
-    /// As [`Controller::create_token`].
+    /// See [`Controller::create_token`].
     pub async fn renew_token(
         &self,
         request: RenewDelegationTokenRequest,
@@ -36,10 +36,10 @@ impl Controller {
         self.decide(move |active, _| Ok(renew_token(&active.ctx(), &request, &who, TimestampMs::now()))).await
     }
 
-    /// Decides ExpireDelegationToken for whoever asks.
+    /// Handles ExpireDelegationToken for the requesting principal.
     ///
     /// # Errors
-    /// As [`Controller::create_token`].
+    /// See [`Controller::create_token`].
     pub async fn expire_token(
         &self,
         request: ExpireDelegationTokenRequest,

@@ -1,4 +1,4 @@
-//! Topics, as the controller is asked to make and delete them, by clients whom a quota may hold back.
+//! Controller commands that create and delete topics and partitions, subject to controller mutation quotas.
 
 use super::{Active, Answered, Controller, seed};
 use crate::runtime::origin::Requester;
@@ -10,15 +10,15 @@ use logbus_wire::messages::create_partitions::{CreatePartitionsRequest, CreatePa
 use logbus_wire::messages::create_topics::{CreateTopicsRequest, CreateTopicsResponse};
 use logbus_wire::messages::delete_topics::{DeleteTopicsRequest, DeleteTopicsResponse};
 
-/// The time over which changes are measured.
+/// Returns the window over which the mutation rate is measured.
 pub(super) fn quota_span(rules: &dyn ConfigRules) -> Span {
     let number = |name| rules.default_value(ConfigKind::Broker, name).and_then(|text| text.trim().parse().ok());
     let samples = number("controller.quota.window.num").unwrap_or(11);
     Span::new(samples, number("controller.quota.window.size.seconds").unwrap_or(1))
 }
 
-/// Holds what was decided to the quota of whoever asks. `strict_from` is the first version of the request whose clients know
-/// what it is to be refused for it.
+/// Applies the requester's mutation quota to a decision. `strict_from` is the first request version whose clients
+/// understand THROTTLING_QUOTA_EXCEEDED.
 fn held<A>(
     active: &mut Active,
     who: &Requester,
@@ -32,10 +32,10 @@ fn held<A>(
 }
 
 impl Controller {
-    /// Decides CreateTopics. The handler then waits for [`super::MetadataCache::wait_served`].
+    /// Handles CreateTopics. The request handler then waits for [`super::MetadataCache::wait_served`].
     ///
     /// # Errors
-    /// `NOT_CONTROLLER` when another node must decide; every other refusal is in the answer.
+    /// `NOT_CONTROLLER` if this node is not the active controller. Other errors are in the response.
     pub async fn create_topics(
         &self,
         request: CreateTopicsRequest,
@@ -49,10 +49,10 @@ impl Controller {
         .await
     }
 
-    /// Decides DeleteTopics.
+    /// Handles DeleteTopics.
     ///
     /// # Errors
-    /// As [`Controller::create_topics`].
+    /// See [`Controller::create_topics`].
     pub async fn delete_topics(
         &self,
         request: DeleteTopicsRequest,
@@ -65,10 +65,10 @@ impl Controller {
         .await
     }
 
-    /// Decides CreatePartitions.
+    /// Handles CreatePartitions.
     ///
     /// # Errors
-    /// As [`Controller::create_topics`].
+    /// See [`Controller::create_topics`].
     pub async fn create_partitions(
         &self,
         request: CreatePartitionsRequest,

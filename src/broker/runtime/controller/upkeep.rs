@@ -1,5 +1,5 @@
-//! What the active controller does from time to time without being asked: it gives leaderships back to preferred
-//! replicas, and finds leaders at the price of records where a topic allows that.
+//! Periodic tasks of the active controller: preferred leader election, unclean leader election for topics that allow
+//! it, and delegation token expiry.
 
 use std::time::Duration;
 
@@ -12,7 +12,7 @@ use logbus_state::controller::{
 };
 use logbus_state::metadata::ConfigKind;
 
-/// A job that comes again and again.
+/// A periodic task.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Task {
     every_ms: i64,
@@ -21,7 +21,7 @@ pub(super) struct Task {
     what: &'static str,
 }
 
-/// The jobs of an active controller, with their settings.
+/// Returns the configured periodic tasks of an active controller.
 pub(super) fn tasks(rules: &dyn ConfigRules, now: TimestampMs) -> Vec<Task> {
     let setting = |name: &str| rules.default_value(ConfigKind::Broker, name);
     let number = |name: &str, otherwise: i64| {
@@ -35,28 +35,32 @@ pub(super) fn tasks(rules: &dyn ConfigRules, now: TimestampMs) -> Vec<Task> {
         let every = number("leader.imbalance.check.interval.seconds", 300).saturating_mul(1_000);
         add(
             every,
-            "gave leaderships back to preferred replicas",
+            "preferred leader election moved leadership back to preferred replicas",
             balance_leaders as fn(&Context<'_>) -> Decision<bool>,
         );
     }
     let every = number("unclean.leader.election.interval.ms", 300_000);
-    add(every, "elected leaders from outside the in-sync sets: records may be lost", elect_unclean_leaders);
+    add(
+        every,
+        "unclean leader election chose leaders from outside the ISR; records may be lost",
+        elect_unclean_leaders,
+    );
     if setting("delegation.token.secret.key").is_some() {
         let every = number("delegation.token.expiry.check.interval.ms", 3_600_000);
-        add(every, "removed delegation tokens that had expired", |ctx| remove_expired_tokens(ctx, TimestampMs::now()));
+        add(every, "removed expired delegation tokens", |ctx| remove_expired_tokens(ctx, TimestampMs::now()));
     }
     tasks
 }
 
 impl Active {
-    /// When the next job is due.
+    /// Returns the time at which the next task is due.
     pub(super) fn next_upkeep(&self) -> Option<TimestampMs> {
         self.tasks.iter().map(|task| task.due).min()
     }
 }
 
 impl Desk {
-    /// Does the jobs that are due.
+    /// Runs the tasks that are due.
     pub(super) fn keep_up(&mut self) {
         let now = TimestampMs::steady();
         let count = self.active.as_ref().map_or(0, |active| active.tasks.len());
@@ -71,7 +75,7 @@ impl Desk {
                     tracing::info!(changes = records.len(), "{}", task.what);
                 }
                 if let Some(task) = active.tasks.get_mut(at) {
-                    // What is left over follows at once, after whatever else waits.
+                    // Remaining work continues immediately, after any queued commands.
                     task.due = if more { now } else { now + task.every_ms };
                 }
                 Ok(Decision { records, answer: () })
@@ -80,7 +84,7 @@ impl Desk {
         }
     }
 
-    /// How long nothing falls due, if nobody asks for anything.
+    /// Returns the time until the next periodic task or broker session deadline.
     pub(super) fn next_deadline(&self) -> Option<Duration> {
         let active = self.active.as_ref()?;
         let deadline = [active.sessions.next_deadline(), active.next_upkeep()].into_iter().flatten().min()?;
@@ -119,14 +123,14 @@ mod tests {
     }
 
     #[test]
-    fn leaders_are_looked_at_every_five_minutes_or_as_the_file_says() {
+    fn leader_checks_default_to_five_minutes_and_are_configurable() {
         assert_eq!(due(&[]), [300_000, 300_000]);
         let own = &[("leader.imbalance.check.interval.seconds", "2"), ("unclean.leader.election.interval.ms", "70")];
         assert_eq!(due(own), [2_000, 70]);
     }
 
     #[test]
-    fn the_balance_can_be_left_to_people() {
+    fn auto_leader_rebalance_can_be_disabled() {
         assert_eq!(due(&[("auto.leader.rebalance.enable", "false")]), [300_000]);
     }
 }

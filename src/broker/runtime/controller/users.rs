@@ -1,4 +1,4 @@
-//! Users' credentials, as the controller is asked to change them.
+//! Controller commands for SCRAM credentials.
 
 use super::{Answered, Controller};
 use logbus_state::controller::{Refusal, alter_scram_credentials};
@@ -7,10 +7,10 @@ use logbus_wire::messages::alter_user_scram_credentials::{
 };
 
 impl Controller {
-    /// Decides AlterUserScramCredentials.
+    /// Handles AlterUserScramCredentials.
     ///
     /// # Errors
-    /// NOT_CONTROLLER; every other refusal is in the answer.
+    /// NOT_CONTROLLER. Other errors are in the response.
     pub async fn alter_scram_credentials(
         &self,
         request: AlterUserScramCredentialsRequest,

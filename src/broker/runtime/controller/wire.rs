@@ -1,4 +1,4 @@
-//! Requests as other nodes send them, where they differ from what the controller decides upon.
+//! Conversion of requests from other nodes into controller commands, where the two differ.
 
 use super::{Answered, Controller};
 use logbus_model::ErrorCode;
@@ -11,7 +11,7 @@ use logbus_wire::messages::incremental_alter_configs::{
 };
 use logbus_wire::records::metadata::RegisterControllerRecord;
 
-/// A setting as it came: name, operation, value.
+/// A config edit from a request: name, operation, value.
 type Edit = (String, i8, Option<String>);
 
 fn alteration(kind: i8, name: &str, edits: Vec<Edit>, replace_all: bool) -> Result<AlterConfigs, Refusal> {
@@ -29,7 +29,7 @@ fn alteration(kind: i8, name: &str, edits: Vec<Edit>, replace_all: bool) -> Resu
 }
 
 impl Controller {
-    /// Decides what could be read; the results are in the order asked.
+    /// Applies the alterations that could be parsed, and returns the results in request order.
     async fn alter(
         &self,
         alterations: Vec<Result<AlterConfigs, Refusal>>,
@@ -44,10 +44,10 @@ impl Controller {
         Ok(Answered { answer: alterations.into_iter().map(outcome).collect(), offset: done.offset })
     }
 
-    /// Decides AlterPartition.
+    /// Handles AlterPartition.
     ///
     /// # Errors
-    /// NOT_CONTROLLER, STALE_BROKER_EPOCH, BROKER_ID_NOT_REGISTERED; every other refusal is in the answer.
+    /// NOT_CONTROLLER, STALE_BROKER_EPOCH, BROKER_ID_NOT_REGISTERED. Other errors are in the response.
     pub async fn alter_partition(
         &self,
         request: AlterPartitionRequest,
@@ -55,7 +55,7 @@ impl Controller {
         self.decide(move |active, _| alter_partition(&active.ctx(), &request)).await
     }
 
-    /// Writes a controller's registration down.
+    /// Writes a controller's registration to the metadata log.
     ///
     /// # Errors
     /// NOT_CONTROLLER.
@@ -63,10 +63,10 @@ impl Controller {
         self.decide(move |_, _| Ok(register_controller(record))).await.map(|done| done.answer)
     }
 
-    /// Decides IncrementalAlterConfigs.
+    /// Handles IncrementalAlterConfigs.
     ///
     /// # Errors
-    /// NOT_CONTROLLER; every other refusal is in the answer.
+    /// NOT_CONTROLLER. Other errors are in the response.
     pub async fn incremental_alter_configs_request(
         &self,
         request: IncrementalAlterConfigsRequest,
@@ -92,10 +92,10 @@ impl Controller {
         Ok(Answered { answer, offset: done.offset })
     }
 
-    /// Decides AlterConfigs, which replaces everything that was set.
+    /// Handles AlterConfigs, which replaces all configs of a resource.
     ///
     /// # Errors
-    /// NOT_CONTROLLER; every other refusal is in the answer.
+    /// NOT_CONTROLLER. Other errors are in the response.
     pub async fn alter_configs_request(
         &self,
         request: AlterConfigsRequest,

@@ -1,4 +1,4 @@
-//! What this node says while no controller is active: to its log, and to those whose requests need one.
+//! Handling of periods without an active controller: log messages, and errors for the requests that need one.
 
 use std::time::Duration;
 
@@ -6,14 +6,14 @@ use super::{ControllerLink, Manner, unavailable};
 use logbus_model::{ErrorCode, TimestampMs};
 use logbus_state::controller::{Moment, Notice, Refusal, Span};
 
-/// So long a request waits for another controller to take over: an election takes up to three seconds.
+/// How long a request waits for a controller failover. An election takes up to three seconds.
 const FAILOVER: Duration = Duration::from_secs(5);
 
 fn now() -> Moment {
     Moment { wall: TimestampMs::now(), steady: TimestampMs::steady() }
 }
 
-/// `42s`, `3m12s`, `5h03m`.
+/// Formats a duration as `42s`, `3m12s` or `5h03m`.
 fn lasted(ms: i64) -> String {
     let seconds = ms / 1_000;
     match (seconds / 3_600, seconds / 60 % 60, seconds % 60) {
@@ -23,7 +23,7 @@ fn lasted(ms: i64) -> String {
     }
 }
 
-/// `since 2026-11-22 02:14:07Z (for 42s)`.
+/// Formats an outage as `since 2026-11-22 02:14:07Z (for 42s)`.
 fn told(span: Span) -> String {
     let since = jiff::Timestamp::from_millisecond(span.since.get()).unwrap_or_default();
     format!("since {} (for {})", since.strftime("%Y-%m-%d %H:%M:%SZ"), lasted(span.lasted_ms))
@@ -32,21 +32,25 @@ fn told(span: Span) -> String {
 fn log(notice: Notice) {
     match notice {
         Notice::Begun(span) => tracing::warn!(
-            "no active controller {}: what this broker leads goes on, but no topic, setting or leader can change until a \
-             majority of the controllers is back",
+            "no active controller {}: this broker keeps serving the partitions it leads, but topics, configs and \
+             leaders cannot change until a majority of the controllers is available",
             told(span)
         ),
         Notice::GoesOn(span) => {
             tracing::warn!(requests = span.turned_away, "still no active controller {}", told(span));
         }
         Notice::Over(span) => {
-            tracing::info!(requests = span.turned_away, "a controller is active again; there was none {}", told(span));
+            tracing::info!(
+                requests = span.turned_away,
+                "a controller is active again; there was no active controller {}",
+                told(span)
+            );
         }
     }
 }
 
 impl ControllerLink {
-    /// Tells the log of times without an active controller; never returns.
+    /// Logs the periods without an active controller. Runs for the life of the node.
     pub async fn mind_absence(self) {
         let mut leadership = self.leadership();
         loop {
@@ -66,18 +70,18 @@ impl ControllerLink {
         }
     }
 
-    /// The present time without an active controller.
+    /// Returns the current outage, if there is no active controller.
     fn absence(&self) -> Option<Span> {
         let has_controller = self.leadership().borrow().leader.is_some();
         let (mut absence, now) = (self.inner.absence.lock(), now());
         if absence.span(now).is_none() && !has_controller {
-            // The task that minds it comes a moment later.
+            // The monitoring task has not seen the outage yet.
             absence.look(false, now);
         }
         absence.span(now).filter(|_| !has_controller)
     }
 
-    /// The refusal of what only an active controller can decide.
+    /// Returns the error for a request that needs an active controller when there is none.
     pub(super) fn nobody(&self) -> Refusal {
         match self.absence() {
             Some(span) => unavailable(format!("no active controller {}", told(span))),
@@ -85,8 +89,8 @@ impl ControllerLink {
         }
     }
 
-    /// How long a request may look for a controller: through a failover, and never longer than its client waits. Where
-    /// none has been active for longer than that, it is told so at once.
+    /// Returns how long a request may wait for an active controller: long enough for a failover, but no longer than the
+    /// client's timeout. If the outage has already lasted longer than a failover, the request fails immediately.
     pub(super) fn patience(&self, timeout_ms: Option<i32>) -> Duration {
         let absent = self.absence().map_or(0, |span| span.lasted_ms);
         let left = FAILOVER.saturating_sub(Duration::from_millis(u64::try_from(absent).unwrap_or(0)));
@@ -94,8 +98,8 @@ impl ControllerLink {
         left.min(asked)
     }
 
-    /// What a request comes to that no controller decided in time. Clients may try again, as after any timeout, and show
-    /// the reason; a broker asks again by itself.
+    /// Returns the error for a request that no controller handled in time. Clients get a timeout, which they can retry
+    /// and whose message they show. A broker retries its own requests.
     pub(super) fn undecided(&self, manner: Manner<'_>, refusal: Refusal) -> Refusal {
         if refusal.code == ErrorCode::NotController {
             self.inner.absence.lock().turn_away();
@@ -112,7 +116,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_absence_is_told_with_its_beginning_and_its_length() {
+    fn formats_an_outage_with_its_start_and_duration() {
         let span = |lasted_ms| Span { since: TimestampMs(1_795_313_647_000), lasted_ms, turned_away: 0 };
         assert_eq!(told(span(42_900)), "since 2026-11-22 02:14:07Z (for 42s)");
         assert_eq!([192_000, 18_180_000].map(lasted), ["3m12s", "5h03m"]);

@@ -1,5 +1,5 @@
-//! A controller that does not lead registers with the one that does (ControllerRegistration, KIP-919): what it is called,
-//! where it is, and which features it knows.
+//! Controller registration (KIP-919). A standby controller registers its id, endpoints and supported features with the
+//! active controller.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -14,10 +14,10 @@ use logbus_wire::messages::controller_registration::{
 };
 use logbus_wire::records::metadata::{ControllerEndpoint, ControllerFeature, RegisterControllerRecord};
 
-/// Pause after a registration that was refused, or not heard.
+/// Backoff after a registration that was rejected or got no response.
 const AGAIN_AFTER: Duration = Duration::from_secs(1);
 
-/// The request that leads to a record.
+/// Converts a registration record to a request.
 fn request_of(record: &RegisterControllerRecord) -> ControllerRegistrationRequest {
     let listener = |e: &ControllerEndpoint| Listener {
         name: e.name.clone(),
@@ -39,7 +39,7 @@ fn request_of(record: &RegisterControllerRecord) -> ControllerRegistrationReques
     }
 }
 
-/// The record that a request asks for.
+/// Converts a registration request to a record.
 pub fn record_of(request: ControllerRegistrationRequest) -> RegisterControllerRecord {
     let endpoint = |l: Listener| ControllerEndpoint {
         name: l.name,
@@ -62,8 +62,8 @@ pub fn record_of(request: ControllerRegistrationRequest) -> RegisterControllerRe
 }
 
 impl ControllerLink {
-    /// Keeps this node's controller registered as `own` says, under whichever controller leads; never returns. The one
-    /// that leads writes its own registration down by itself.
+    /// Keeps this node's controller registered as `own`, across leader changes. Runs for the life of the node. The
+    /// active controller writes its own registration.
     pub async fn stay_enrolled(self, own: RegisterControllerRecord, metadata: Arc<MetadataCache>) {
         let mut leadership = self.leadership();
         loop {
@@ -72,12 +72,12 @@ impl ControllerLink {
             let is_known = metadata.peek().controller(id) == Some(&own);
             let mut pause = Duration::from_hours(1);
             if now.leader.is_some_and(|leader| leader != id) && !is_known {
-                // Once accepted it is in the image a moment later; to be looked at again then.
+                // An accepted registration appears in the image shortly afterwards, so check again then.
                 pause = AGAIN_AFTER;
                 if let Err(refusal) = self.enrol(&own).await
                     && refusal.code != ErrorCode::NotController
                 {
-                    tracing::warn!("this node's controller was not registered: {}", refusal.text());
+                    tracing::warn!("controller registration failed: {}", refusal.text());
                 }
             }
             tokio::select! {
@@ -109,7 +109,7 @@ mod tests {
     use logbus_model::Uuid;
 
     #[test]
-    fn a_registration_survives_the_request() {
+    fn registration_round_trips_through_the_request() {
         let record = RegisterControllerRecord {
             controller_id: 3,
             incarnation_id: Uuid(77),

@@ -1,4 +1,4 @@
-//! A client's request inside an Envelope (KIP-590), and its answer.
+//! Encoding of forwarded client requests and their responses in an Envelope (KIP-590).
 
 use std::net::IpAddr;
 
@@ -12,27 +12,27 @@ use logbus_wire::header::{HeaderView, RequestHeader, read_response_header, write
 use logbus_wire::messages::envelope::{EnvelopeRequest, EnvelopeResponse};
 use logbus_wire::schema::{Message, Request};
 
-/// Why an envelope holds nothing that can be served.
+/// The reason that an envelope cannot be processed.
 #[derive(Debug, thiserror::Error)]
 pub enum EnvelopeError {
-    /// Its request, or answer, is malformed.
+    /// The embedded request or response is malformed.
     #[error(transparent)]
     Malformed(#[from] DecodeError),
-    /// An API that is not forwarded.
-    #[error("API key {0} version {1} cannot be in an envelope")]
+    /// The API cannot be forwarded.
+    #[error("API key {0} version {1} cannot be forwarded in an envelope")]
     Api(i16, i16),
-    /// It does not say who asks (`DefaultKafkaPrincipalBuilder.deserialize`).
-    #[error("the envelope does not say who asks: {0}")]
+    /// The principal is missing or invalid (`DefaultKafkaPrincipalBuilder.deserialize`).
+    #[error("invalid principal in the envelope: {0}")]
     Principal(&'static str),
-    /// It does not say from where.
-    #[error("an address of {0} bytes is in the envelope")]
+    /// The client address is invalid.
+    #[error("invalid client address in the envelope: length {0}, expected 4 or 16 bytes")]
     Address(usize),
-    /// There is no answer in it.
+    /// The envelope contains no response.
     #[error("the envelope is empty")]
     Empty,
 }
 
-/// Puts a request into an envelope, with who asks (`DefaultKafkaPrincipalBuilder.serialize`) and from where.
+/// Wraps a request in an envelope, with the client's principal (`DefaultKafkaPrincipalBuilder.serialize`) and address.
 pub(super) fn wrap<R: Request>(origin: &Origin, request: &R, version: i16) -> EnvelopeRequest {
     let mut data = Writer::new();
     let client_id = origin.client_id.clone();
@@ -42,7 +42,7 @@ pub(super) fn wrap<R: Request>(origin: &Origin, request: &R, version: i16) -> En
     enclose(&origin.principal, origin.peer.ip(), data.into())
 }
 
-/// Puts a request, header and all, into an envelope with who asks, and from where.
+/// Wraps an encoded request, including its header, in an envelope with the client's principal and address.
 pub fn enclose(who: &Principal, from: IpAddr, request_data: Bytes) -> EnvelopeRequest {
     let mut principal = Writer::new();
     principal.put(&0i16.to_be_bytes());
@@ -60,57 +60,58 @@ pub fn enclose(who: &Principal, from: IpAddr, request_data: Bytes) -> EnvelopeRe
     }
 }
 
-/// Takes the answer to a request of `version` out of its envelope.
+/// Decodes the response to a request of `version` from its envelope.
 pub(super) fn unwrap<R: Request>(answer: EnvelopeResponse, version: i16) -> Result<R::Response, EnvelopeError> {
     let mut input = Reader::new(answer.response_data.ok_or(EnvelopeError::Empty)?);
     read_response_header(&mut input, R::KEY, version)?;
     Ok(R::Response::read(&mut input, version)?)
 }
 
-/// Reads who asks, and from where.
+/// Returns the principal and address of the original client.
 ///
 /// # Errors
-/// [`EnvelopeError`] when the envelope does not say.
+/// [`EnvelopeError`] if either is missing or invalid.
 pub fn sender(envelope: &EnvelopeRequest) -> Result<(Principal, IpAddr), EnvelopeError> {
     Ok((principal(envelope)?, client(&envelope.client_host_address)?))
 }
 
-/// Reads who asks.
+/// Decodes the client's principal.
 fn principal(envelope: &EnvelopeRequest) -> Result<Principal, EnvelopeError> {
-    let mut input = Reader::new(envelope.request_principal.clone().ok_or(EnvelopeError::Principal("nobody is named"))?);
+    let mut input = Reader::new(envelope.request_principal.clone().ok_or(EnvelopeError::Principal("it is missing"))?);
     if input.i16()? != 0 {
-        return Err(EnvelopeError::Principal("its version is not known"));
+        return Err(EnvelopeError::Principal("unknown serialization version"));
     }
     let mut text = || -> Result<String, EnvelopeError> {
-        let len = input.text_len(true, false)?.ok_or(EnvelopeError::Principal("it has no name"))?;
+        let len = input.text_len(true, false)?.ok_or(EnvelopeError::Principal("its type or name is null"))?;
         Ok(input.text(len)?)
     };
-    // Whether a delegation token proved it follows: such a client was refused already what it may not do.
+    // The `tokenAuthenticated` flag that follows is ignored. The forwarding broker has already rejected the requests
+    // that such a client may not send.
     Ok(Principal { kind: text()?, name: text()? })
 }
 
-/// Reads where the client is.
+/// Decodes the client's address.
 fn client(address: &[u8]) -> Result<IpAddr, EnvelopeError> {
     let four = <[u8; 4]>::try_from(address).map(IpAddr::from);
     four.or_else(|_| <[u8; 16]>::try_from(address).map(IpAddr::from)).map_err(|_| EnvelopeError::Address(address.len()))
 }
 
-/// A request found in an envelope: its API and version, and its body, not yet read.
+/// A request taken from an envelope, with its body not yet decoded.
 #[derive(Debug)]
 pub struct Enveloped {
-    /// Who asks.
+    /// The client's principal.
     pub principal: Principal,
-    /// From where.
+    /// The client's address.
     pub client: IpAddr,
-    /// The client's name for itself.
+    /// The client id.
     pub client_id: String,
     /// The API.
     pub key: ApiKey,
-    /// Its version.
+    /// The request version.
     pub version: i16,
-    /// What the answer repeats.
+    /// The correlation id to return in the response.
     pub correlation_id: i32,
-    /// The body.
+    /// The request body.
     pub body: Reader,
 }
 
@@ -118,7 +119,7 @@ impl Enveloped {
     /// Opens an envelope.
     ///
     /// # Errors
-    /// [`EnvelopeError`] when it holds no request that is known here.
+    /// [`EnvelopeError`] if it does not contain a supported request.
     pub fn open(envelope: &EnvelopeRequest) -> Result<Enveloped, EnvelopeError> {
         let mut body = Reader::new(envelope.request_data.clone());
         let header = HeaderView::read(&mut body)?;
@@ -137,13 +138,13 @@ impl Enveloped {
         })
     }
 
-    /// Whom it is decided for.
+    /// Returns the client on whose behalf the request is handled.
     pub fn requester(&self) -> Requester {
         let client = Some((self.client_id.clone(), self.version));
         Requester { principal: self.principal.clone(), client }
     }
 
-    /// The envelope with the answer.
+    /// Wraps a response in an envelope.
     pub fn answer<M: Message>(&self, response: &M) -> EnvelopeResponse {
         let mut data = Writer::new();
         write_response_header(&mut data, self.key, self.version, self.correlation_id);
@@ -158,7 +159,7 @@ mod tests {
     use logbus_wire::messages::delete_topics::{DeletableTopicResult, DeleteTopicsRequest, DeleteTopicsResponse};
 
     #[test]
-    fn a_request_and_its_answer_survive_the_envelope() {
+    fn request_and_response_round_trip_through_an_envelope() {
         let request = DeleteTopicsRequest { timeout_ms: 77, ..DeleteTopicsRequest::default() };
         let alice = Principal { kind: "User".into(), name: "alice".into() };
         let origin = Origin { principal: alice.clone(), client_id: Some("app".into()), ..Origin::someone() };
@@ -173,7 +174,7 @@ mod tests {
     }
 
     #[test]
-    fn an_envelope_without_a_known_request_is_refused() {
+    fn rejects_an_envelope_with_an_unknown_or_malformed_request() {
         let mut envelope = wrap(&Origin::someone(), &DeleteTopicsRequest::default(), 6);
         envelope.request_data = Bytes::from_static(&[0x7f, 0, 0, 0, 0, 0, 0, 0, 0xff, 0xff]);
         assert!(matches!(Enveloped::open(&envelope), Err(EnvelopeError::Api(0x7f00, 0))));
@@ -182,7 +183,7 @@ mod tests {
     }
 
     #[test]
-    fn an_envelope_says_who_asks_and_from_where() {
+    fn rejects_an_envelope_with_an_invalid_principal_or_address() {
         let good = wrap(&Origin::someone(), &DeleteTopicsRequest::default(), 6);
         let of =
             |who: Option<&'static [u8]>| EnvelopeRequest { request_principal: who.map(Bytes::from), ..good.clone() };

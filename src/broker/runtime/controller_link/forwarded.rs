@@ -1,4 +1,4 @@
-//! What clients ask of the active controller, wherever it is.
+//! Forwarding of client requests to the active controller.
 
 use super::{ControllerLink, Deciding, Manner};
 use crate::runtime::controller::{Answered, Controller};
@@ -24,16 +24,17 @@ use logbus_wire::messages::unregister_controller::UnregisterControllerRequest;
 use logbus_wire::messages::update_features::UpdateFeaturesRequest;
 use logbus_wire::schema::Request;
 
-/// A client's request that the active controller decides. Its answer has no error of its own as a whole.
+/// A client request that the active controller handles. Its response has no top-level error code.
 pub trait Forwarded: Request + Clone {
-    /// Has this process' controller decide it, for whoever asks.
+    /// Handles the request on this process's controller, on behalf of the requester.
     fn decide_for(self, controller: Controller, who: &Requester) -> Deciding<Self::Response>;
 
-    /// How long its client waits, in milliseconds.
+    /// Returns the client's timeout in milliseconds.
     fn timeout_ms(&self) -> Option<i32>;
 }
 
-/// One line a request: the method that decides it, with what it must know of who asks, and how long its client waits.
+/// Implements [`Forwarded`]. Each line gives a request, the controller method that handles it, the requester details
+/// that the method needs, and the client's timeout.
 macro_rules! forwarded {
     ($($request:ty => $decide:ident $((|$who:ident| $what:expr))?, $timeout:expr;)*) => {$(
         impl Forwarded for $request {
@@ -72,18 +73,19 @@ forwarded! {
 }
 
 impl ControllerLink {
-    /// Has a client's request decided. The offset is that of its records where they were decided here, else unknown.
+    /// Forwards a client request to the active controller. The returned offset is known only if the request was handled
+    /// in this process.
     ///
     /// # Errors
-    /// REQUEST_TIMED_OUT when no controller decided it in time.
+    /// REQUEST_TIMED_OUT if no controller handled it in time.
     pub async fn forward<R: Forwarded>(&self, origin: &Origin, request: R) -> Result<Answered<R::Response>, Refusal> {
         self.forward_in(*R::KEY.versions().end(), origin, request).await
     }
 
-    /// Has a client's request decided as it is in `version`, where clients of older ones get other answers.
+    /// Forwards a client request at `version`, for APIs whose behavior depends on the request version.
     ///
     /// # Errors
-    /// As [`ControllerLink::forward`].
+    /// See [`ControllerLink::forward`].
     pub async fn forward_in<R: Forwarded>(
         &self,
         version: i16,
@@ -91,7 +93,7 @@ impl ControllerLink {
         request: R,
     ) -> Result<Answered<R::Response>, Refusal> {
         let patience = self.patience(request.timeout_ms());
-        // What this node asks for itself, as for an internal topic, does not depend on the rights of a client.
+        // Internal requests, such as creating an internal topic, do not depend on a client's ACLs.
         let manner = if origin.is_own { Manner::Own } else { Manner::Forwarded(origin, version) };
         let client = origin.is_client().then(|| (origin.client_id.clone().unwrap_or_default(), version));
         let who = Requester { principal: origin.principal.clone(), client };

@@ -1,5 +1,5 @@
-//! What the quorum must know of this node's vote (KIP-853): that it is reached elsewhere than the log says, and, with
-//! `controller.quorum.auto.join.enable`, that it wants one.
+//! Keeps this node's entry in the voter set up to date (KIP-853). It updates endpoints that differ from those in the
+//! log and, with `controller.quorum.auto.join.enable`, adds the node as a voter.
 
 use std::time::Duration;
 
@@ -17,17 +17,18 @@ use logbus_wire::messages::describe_quorum::{
 use logbus_wire::messages::remove_raft_voter::RemoveRaftVoterRequest;
 use logbus_wire::messages::update_raft_voter::{self, KRaftVersionFeature, UpdateRaftVoterRequest};
 
-/// Pause after a change that was refused, not heard, or followed by another: a node that joins must catch up first.
+/// Backoff after a voter change that was rejected, got no response or is followed by another. A joining node must catch
+/// up first.
 const AGAIN_AFTER: Duration = Duration::from_secs(1);
-/// How long the leader may take over a change.
+/// Timeout for the leader to complete a voter change.
 const CHANGE_TIMEOUT_MS: i32 = 30_000;
 
-/// A node's own place in the quorum, as it should be.
+/// The desired state of this node in the voter set.
 #[derive(Clone, Debug)]
 pub struct OwnVote {
     /// This node as a voter.
     pub voter: Voter,
-    /// Whether its endpoints were set by name: a guess is no reason to change what the voters know.
+    /// Whether the endpoints were configured explicitly. Guessed endpoints never replace those in the voter set.
     pub is_stated: bool,
     /// `controller.quorum.auto.join.enable`.
     pub joins: bool,
@@ -38,8 +39,8 @@ pub struct OwnVote {
 }
 
 impl OwnVote {
-    /// What must change for the voters to know this node rightly. Where voters stand in files (kraft.version 0) nothing
-    /// can.
+    /// Returns the change needed to bring this node's voter entry up to date. A static voter set (kraft.version 0)
+    /// cannot be changed.
     fn wish(&self, voters: &[Voter]) -> Option<VoterChange> {
         if voters.is_empty() || voters.iter().any(|voter| voter.directory_id.is_zero()) {
             return None;
@@ -49,7 +50,8 @@ impl OwnVote {
                 let moved = self.is_stated && known.endpoints != self.voter.endpoints;
                 moved.then(|| VoterChange::Update(self.voter.clone()))
             }
-            // This node with another disk: that vote is lost, and counts against every majority.
+            // This node with a previous directory id. That voter is gone for good, and makes every majority harder to
+            // reach.
             Some(former) => {
                 self.joins.then_some(VoterChange::Remove { id: former.id, directory_id: former.directory_id })
             }
@@ -59,7 +61,7 @@ impl OwnVote {
 }
 
 impl ControllerLink {
-    /// Keeps this node's vote as `own` says, under whichever node leads; never returns.
+    /// Keeps this node's voter entry as `own` describes it, across leader changes. Runs for the life of the node.
     pub async fn keep_vote(self, own: OwnVote) {
         let mut leadership = self.leadership();
         let mut voters = self.quorum().voters();
@@ -69,7 +71,7 @@ impl ControllerLink {
             voters.borrow_and_update();
             let outcome = match leader {
                 Some(_) => self.settle_vote(&own).await,
-                // It may be that the others do not find this node where it is now: so it must find them.
+                // The other voters may not know this node's current address, so it has to contact them.
                 None if alone => self.settle_from_afar(&own).await,
                 None => Ok(true),
             };
@@ -80,7 +82,7 @@ impl ControllerLink {
                 Ok(_) => {}
                 Err(refusal) => {
                     if !matches!(refusal.code, ErrorCode::NotController | ErrorCode::RequestTimedOut) {
-                        tracing::warn!("this node's vote stays as it is: {}", refusal.text());
+                        tracing::warn!("failed to update this node in the voter set: {}", refusal.text());
                     }
                 }
             }
@@ -92,12 +94,12 @@ impl ControllerLink {
         }
     }
 
-    /// Has what is wrong changed; whether something was.
+    /// Requests the voter change that is needed, and returns whether there was one.
     async fn settle_vote(&self, own: &OwnVote) -> Result<bool, Refusal> {
         let Some(change) = own.wish(&self.known_voters().await?) else { return Ok(false) };
-        tracing::info!(?change, "telling the metadata quorum of this node's vote");
+        tracing::info!(?change, "requesting a change to this node's entry in the voter set");
         let code = match &change {
-            // Nobody wishes that for one voter.
+            // This change never applies to a single voter.
             VoterChange::Name { .. } => return Ok(false),
             VoterChange::Add(voter) => {
                 let request = add_request(own, voter);
@@ -125,14 +127,14 @@ impl ControllerLink {
         }
     }
 
-    /// Has it told where this node is, by any controller that passes it on to the leader. On connections of its own: one of
-    /// them may hang, and all other requests go the way of the leader.
+    /// Sends this node's endpoints to a bootstrap controller, which forwards them to the leader. Uses separate
+    /// connections because a bootstrap server may hang, and the shared connection is for the leader.
     async fn settle_from_afar(&self, own: &OwnVote) -> Result<bool, Refusal> {
         for address in &own.bootstrap {
             let Ok(connection) = Connection::open(address, &self.inner.client).await else { continue };
             let Ok(answer) = connection.send(&whole_quorum()).await else { continue };
             let Some(VoterChange::Update(voter)) = own.wish(&voters_in(&answer)) else { continue };
-            tracing::info!(%address, "telling the metadata quorum where this node is");
+            tracing::info!(%address, "sending this node's new endpoints to the metadata quorum");
             let leader_epoch = partitions_of(&answer).next().map_or(-1, |partition| partition.leader_epoch);
             let answer =
                 connection.send(&update_request(own, &voter, leader_epoch)).await.map_err(|e| lost(address, &e))?;
@@ -144,7 +146,7 @@ impl ControllerLink {
         Ok(false)
     }
 
-    /// The voters as the leader knows them.
+    /// Returns the leader's view of the voter set.
     async fn known_voters(&self) -> Result<Vec<Voter>, Refusal> {
         match self.describe_quorum(whole_quorum()).await? {
             Some(answer) => Ok(voters_in(&answer)),
@@ -168,7 +170,8 @@ fn whole_quorum() -> DescribeQuorumRequest {
     DescribeQuorumRequest { topics }
 }
 
-/// What the leader says; a node that is none may know less than this one.
+/// Returns the partitions of a successful response. Only the leader's response counts, because another node may know
+/// less than this one.
 fn partitions_of(answer: &DescribeQuorumResponse) -> impl Iterator<Item = &DescribeQuorumResponsePartitionData> {
     answer.topics.iter().filter(|_| answer.error_code == 0).flat_map(|topic| &topic.partitions)
 }
@@ -198,7 +201,7 @@ fn add_request(own: &OwnVote, voter: &Voter) -> AddRaftVoterRequest {
         voter_id: voter.id.get(),
         voter_directory_id: voter.directory_id,
         listeners: voter.endpoints.iter().map(listener).collect(),
-        // The new voter may be needed for the majority that commits its own vote.
+        // The new voter may be needed for the majority that commits its own addition.
         ack_when_committed: false,
     }
 }
@@ -234,7 +237,7 @@ mod tests {
     }
 
     #[test]
-    fn a_voter_that_is_reached_elsewhere_says_so() {
+    fn updates_a_voter_whose_endpoints_changed() {
         let known = [voter(1, 10, 1), voter(3, 30, 9093)];
         assert_eq!(own(false).wish(&known), None);
         let moved = [voter(1, 10, 1), voter(3, 30, 9999)];
@@ -243,22 +246,22 @@ mod tests {
     }
 
     #[test]
-    fn a_node_without_a_vote_asks_for_one_only_where_it_may() {
+    fn non_voter_joins_only_with_auto_join() {
         let others = [voter(1, 10, 1), voter(2, 20, 2)];
         assert_eq!(own(false).wish(&others), None);
         assert_eq!(own(true).wish(&others), Some(VoterChange::Add(voter(3, 30, 9093))));
-        assert_eq!(own(true).wish(&[]), None, "nobody knows who votes");
+        assert_eq!(own(true).wish(&[]), None, "the voter set is unknown");
     }
 
     #[test]
-    fn the_vote_of_a_lost_disk_goes_before_the_new_one_comes() {
+    fn removes_the_voter_of_a_lost_directory_before_adding_the_new_one() {
         let known = [voter(1, 10, 1), voter(3, 7, 9093)];
         let lost = VoterChange::Remove { id: BrokerId(3), directory_id: Uuid(7) };
         assert_eq!((own(true).wish(&known), own(false).wish(&known)), (Some(lost), None));
     }
 
     #[test]
-    fn voters_that_stand_in_files_are_left_alone() {
+    fn does_not_change_a_static_voter_set() {
         assert_eq!(own(true).wish(&[voter(1, 0, 1), voter(3, 0, 5)]), None);
     }
 }

@@ -1,4 +1,4 @@
-//! What this broker asks of the controller for itself, and what takes more than passing on.
+//! The broker's own requests to the controller, and client requests that need more than plain forwarding.
 
 use std::time::Duration;
 
@@ -19,7 +19,7 @@ use logbus_wire::messages::describe_quorum::{DescribeQuorumRequest, DescribeQuor
 use logbus_wire::messages::incremental_alter_configs::{self, IncrementalAlterConfigsRequest};
 use logbus_wire::schema::Request;
 
-/// One try: who asks comes again by itself.
+/// A timeout that allows a single attempt. The caller retries.
 const ONCE: Duration = Duration::ZERO;
 
 fn refused(code: i16) -> Result<(), Refusal> {
@@ -30,17 +30,17 @@ fn refused(code: i16) -> Result<(), Refusal> {
 }
 
 impl ControllerLink {
-    /// Has settings changed; one result for each resource, in the order asked.
+    /// Alters configs and returns one result per resource, in request order.
     ///
     /// # Errors
-    /// REQUEST_TIMED_OUT when no controller decided it in time.
+    /// REQUEST_TIMED_OUT if no controller handled the request in time.
     pub async fn alter_configs(
         &self,
         origin: &Origin,
         changes: Vec<AlterConfigs>,
         validate_only: bool,
     ) -> Result<Answered<Vec<Result<(), Refusal>>>, Refusal> {
-        // One request is of one kind; where this node decides, nothing need be written down.
+        // A request on the wire is either incremental or not. The local controller needs no request to be built.
         if let Seat::Here(controller) = self.seat() {
             let deciding = controller.alter_configs(changes.clone(), validate_only);
             match self.while_leads(controller.node_id(), deciding).await {
@@ -75,10 +75,10 @@ impl ControllerLink {
         Ok(Answered { answer: order.into_iter().map(result_of).collect(), offset })
     }
 
-    /// Gets a block of producer ids for this broker.
+    /// Allocates a block of producer ids for this broker.
     ///
     /// # Errors
-    /// NOT_CONTROLLER, and what the controller refuses.
+    /// NOT_CONTROLLER, or the controller's error.
     pub async fn allocate_producer_ids(&self, broker: BrokerId, epoch: i64) -> Result<ProducerIdBlock, Refusal> {
         let request = AllocateProducerIdsRequest { broker_id: broker.get(), broker_epoch: epoch };
         let here = |controller: Controller, request: AllocateProducerIdsRequest| -> super::Deciding<_> {
@@ -98,10 +98,10 @@ impl ControllerLink {
         Ok(ProducerIdBlock { first: answer.producer_id_start, count: answer.producer_id_len })
     }
 
-    /// Tells the controller which directories this broker has put replicas into. Asks once.
+    /// Reports the log directories of this broker's replicas to the controller. Does not retry.
     ///
     /// # Errors
-    /// NOT_CONTROLLER, and what the controller refuses as a whole.
+    /// NOT_CONTROLLER, or the controller's top-level error.
     pub async fn assign_replicas_to_dirs(
         &self,
         request: AssignReplicasToDirsRequest,
@@ -123,10 +123,10 @@ impl ControllerLink {
         Ok(answer)
     }
 
-    /// Registers this broker; the answer is its epoch. Asks once.
+    /// Registers this broker and returns its broker epoch. Does not retry.
     ///
     /// # Errors
-    /// NOT_CONTROLLER, and what registration refuses.
+    /// NOT_CONTROLLER, or the reason that the registration was rejected.
     pub async fn register_broker(&self, request: BrokerRegistrationRequest) -> Result<i64, Refusal> {
         let here = |controller: Controller, request: BrokerRegistrationRequest| -> super::Deciding<_> {
             Box::pin(async move {
@@ -140,7 +140,7 @@ impl ControllerLink {
         Ok(answer.broker_epoch)
     }
 
-    /// Sends this broker's heartbeat. Asks once.
+    /// Sends this broker's heartbeat. Does not retry.
     ///
     /// # Errors
     /// NOT_CONTROLLER, STALE_BROKER_EPOCH, BROKER_ID_NOT_REGISTERED.
@@ -166,10 +166,10 @@ impl ControllerLink {
         })
     }
 
-    /// Asks the leader of the quorum how its replicas stand; `None` when this node leads and knows itself.
+    /// Sends DescribeQuorum to the quorum leader. Returns `None` if this node is the leader.
     ///
     /// # Errors
-    /// NOT_CONTROLLER when nobody answered.
+    /// NOT_CONTROLLER if no leader responded.
     pub async fn describe_quorum(
         &self,
         request: DescribeQuorumRequest,
@@ -181,11 +181,11 @@ impl ControllerLink {
         }
     }
 
-    /// Has the voters of the quorum changed by its leader: `change` where that is this node, which gives `None`, and
-    /// else the request itself there. `code` is the error that an answer carries.
+    /// Changes the voter set. If this node is the leader, applies `change` and returns `None`. Otherwise sends
+    /// `request` to the leader. `code` extracts the error code of a response.
     ///
     /// # Errors
-    /// What the leader refuses; NOT_CONTROLLER when there was none in time.
+    /// The leader's error, or NOT_CONTROLLER if no leader was available in time.
     pub async fn change_voters<R: Request + Clone>(
         &self,
         request: R,
@@ -197,7 +197,7 @@ impl ControllerLink {
             return changed.map(|()| None).map_err(|e| Refusal::new(e.code, e.message));
         }
         let here = |_: Controller, _: R| -> super::Deciding<R::Response> {
-            // The lead came here after all: the next try finds it.
+            // This node became the leader in the meantime. The next attempt handles the change locally.
             Box::pin(async { Err(Refusal::bare(ErrorCode::NotController)) })
         };
         self.ask(Manner::Own, ONCE, request, here, code).await.map(|done| Some(done.answer))

@@ -1,5 +1,5 @@
-//! A voter that files name (kraft.version 0) tells the leader of the quorum which directory its log is in, so that the log
-//! can name the voters once somebody asks for kraft.version 1. Kafka's voters do the same with the same request.
+//! Reports the directory id of a static voter (kraft.version 0) to the quorum leader, so that the voter set can be
+//! written to the log on an upgrade to kraft.version 1. Kafka's voters do the same, with the same request.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -10,7 +10,7 @@ use crate::runtime::quorum::{Voter, VoterChange};
 use logbus_model::ErrorCode;
 use logbus_wire::messages::update_raft_voter::{KRaftVersionFeature, Listener, UpdateRaftVoterRequest};
 
-/// Pause after a leader that did not listen.
+/// Backoff after a failed report.
 const AGAIN_AFTER: Duration = Duration::from_secs(1);
 
 fn request_of(cluster_id: &str, epoch: i32, own: &Voter) -> UpdateRaftVoterRequest {
@@ -30,7 +30,7 @@ fn request_of(cluster_id: &str, epoch: i32, own: &Voter) -> UpdateRaftVoterReque
 }
 
 impl ControllerLink {
-    /// Tells every leader once, for as long as the log does not name the voters; never returns.
+    /// Reports the directory id once to each new leader, while the voter set is static. Runs for the life of the node.
     pub async fn tell_directory(self, own: Voter, cluster_id: String, metadata: Arc<MetadataCache>) {
         let mut leadership = self.leadership();
         loop {
@@ -43,10 +43,13 @@ impl ControllerLink {
                 let change = VoterChange::Update(own.clone());
                 match self.change_voters(request, change, code).await {
                     Ok(_) => {}
-                    // No leader's business: it is one that files do not name.
+                    // The leader does not need it, because its voter set is not static.
                     Err(refusal) if refusal.code == ErrorCode::UnsupportedVersion => {}
                     Err(refusal) => {
-                        tracing::debug!("the leader was not told of this voter's directory: {}", refusal.text());
+                        tracing::debug!(
+                            "failed to report this voter's directory id to the quorum leader: {}",
+                            refusal.text()
+                        );
                         pause = AGAIN_AFTER;
                     }
                 }

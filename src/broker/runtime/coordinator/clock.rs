@@ -1,4 +1,4 @@
-//! The two clocks that a machine asks for.
+//! The monotonic and wall clocks that a state machine uses.
 
 use std::time::{Duration, Instant};
 
@@ -20,9 +20,9 @@ impl Clock {
         Now { monotonic, wall: TimestampMs::now() }
     }
 
-    /// The instant of a deadline. Rounded up: a timer that rings early would find nothing due.
+    /// Converts a deadline to an instant. It rounds up, because a timer that fires early would find nothing due.
     pub(super) fn instant(self, deadline: Millis) -> tokio::time::Instant {
-        // A year is as good as never, and cannot overflow.
+        // Cap at one year, which is effectively never and cannot overflow.
         let ms = deadline.min(self.now().monotonic.saturating_add(365 * 24 * 3_600_000));
         (self.start + Duration::from_millis(ms)).into()
     }

@@ -1,4 +1,5 @@
-//! The machines of one internal topic on this broker: loaded with the leadership of their partitions, dropped without it.
+//! The shards of one internal topic on this broker. A shard is loaded when the broker becomes leader of its partition,
+//! and dropped when it loses leadership.
 
 use std::collections::HashMap;
 use std::sync::atomic::{AtomicI32, Ordering};
@@ -15,18 +16,18 @@ use super::log::CoordinatorLog;
 use super::pack::Transaction;
 use logbus_model::{ErrorCode, LeaderEpoch, PartitionId, partition_for_coordinator};
 
-/// Settings of an engine beside those of its machines.
+/// Config of the engine itself, as opposed to that of its state machines.
 #[derive(Clone, Copy, Debug)]
 pub struct EngineSettings {
     /// How long a client waits for a write.
     pub write_timeout: Duration,
-    /// Largest batch to append: `max.message.bytes` of the topic.
+    /// Maximum batch size: the topic's `max.message.bytes`.
     pub max_batch_bytes: usize,
-    /// Partitions of the topic: holds until it exists and says otherwise.
+    /// The partition count to assume until the topic exists.
     pub partitions: i32,
 }
 
-/// Runs the machines of one internal topic. Cheap to clone.
+/// Runs the state machines of one internal topic. Cheap to clone.
 pub struct Engine<M: Persisted>(Arc<Inner<M>>);
 
 struct Inner<M: Persisted> {
@@ -40,7 +41,7 @@ struct Inner<M: Persisted> {
     served: OnceLock<Served<M>>,
 }
 
-/// What is told of each machine that begins to serve.
+/// Callback for each shard that finishes loading.
 type Served<M> = Box<dyn Fn(Arc<LiveShard<M>>) + Send + Sync>;
 
 struct Slot<M: Persisted> {
@@ -67,7 +68,7 @@ impl<M: Persisted> std::fmt::Debug for Engine<M> {
 }
 
 impl<M: Persisted> Engine<M> {
-    /// An engine that leads no partition yet.
+    /// Creates an engine that does not lead any partition yet.
     pub fn new(log: Arc<dyn CoordinatorLog>, config: M::Config, settings: EngineSettings) -> Engine<M> {
         Engine(Arc::new(Inner {
             log,
@@ -81,23 +82,24 @@ impl<M: Persisted> Engine<M> {
         }))
     }
 
-    /// Has every machine that serves from now on told to `hear`, under a lock: it returns at once. The first who asks is heard.
+    /// Registers a callback for each shard that finishes loading from now on. It runs under a lock and must not block.
+    /// Only the first registration takes effect.
     pub fn on_served(&self, hear: impl Fn(Arc<LiveShard<M>>) + Send + Sync + 'static) {
-        // A second one has nobody to tell of.
+        // A second callback is ignored.
         let _ = self.0.served.set(Box::new(hear));
     }
 
-    /// Says how many partitions the topic has, once it exists. The number must not change after.
+    /// Sets the partition count once the topic exists. The count must not change afterwards.
     pub fn set_partition_count(&self, partitions: i32) {
         self.0.partitions.store(partitions.max(1), Ordering::Release);
     }
 
-    /// The settings of the machines.
+    /// Returns the config of the state machines.
     pub fn config(&self) -> Arc<M::Config> {
         Arc::clone(&self.0.config.read())
     }
 
-    /// Obeys new settings from now on.
+    /// Applies a new config to all state machines.
     pub fn configure(&self, config: M::Config) {
         let config = Arc::new(config);
         *self.0.config.write() = Arc::clone(&config);
@@ -106,13 +108,13 @@ impl<M: Persisted> Engine<M> {
         }
     }
 
-    /// The partition that a group, or a transactional id, belongs to.
+    /// Returns the partition that a group id or transactional id maps to.
     pub fn partition_of(&self, key: &str) -> PartitionId {
         partition_for_coordinator(key, self.0.partitions.load(Ordering::Acquire))
     }
 
-    /// This broker leads `partition` from now on: replays it in the background and serves it then. Does nothing if it did in
-    /// this epoch already.
+    /// Handles election as leader of `partition`: loads it in the background, then serves it. Does nothing if this
+    /// epoch has already been handled.
     pub fn on_leadership(&self, partition: PartitionId, epoch: LeaderEpoch) {
         {
             let mut shards = self.0.shards.write();
@@ -128,14 +130,14 @@ impl<M: Persisted> Engine<M> {
         tokio::spawn(Arc::clone(&self.0).load(partition, epoch));
     }
 
-    /// This broker leads `partition` no longer: whoever waits there is sent to the next coordinator.
+    /// Handles loss of leadership of `partition`. Pending requests fail, so that clients find the new coordinator.
     pub fn on_resign(&self, partition: PartitionId) {
         if let Some(Slot { phase: Phase::Live(shard), .. }) = self.0.shards.write().remove(&partition) {
             shard.stop();
         }
     }
 
-    /// Ends every machine.
+    /// Stops all shards.
     pub fn shutdown(&self) {
         for (_, slot) in self.0.shards.write().drain() {
             if let Phase::Live(shard) = slot.phase {
@@ -144,18 +146,18 @@ impl<M: Persisted> Engine<M> {
         }
     }
 
-    /// The machine that a key belongs to.
+    /// Returns the shard that a key maps to.
     ///
     /// # Errors
-    /// NOT_COORDINATOR where it is not here, COORDINATOR_LOAD_IN_PROGRESS where it will be.
+    /// NOT_COORDINATOR if this broker is not its coordinator, COORDINATOR_LOAD_IN_PROGRESS if it is still loading.
     pub fn shard(&self, key: &str) -> Result<Arc<LiveShard<M>>, ErrorCode> {
         self.shard_at(self.partition_of(key))
     }
 
-    /// The machine of a partition.
+    /// Returns the shard of a partition.
     ///
     /// # Errors
-    /// As [`Engine::shard`].
+    /// See [`Engine::shard`].
     pub fn shard_at(&self, partition: PartitionId) -> Result<Arc<LiveShard<M>>, ErrorCode> {
         match self.0.shards.read().get(&partition).map(|slot| &slot.phase) {
             Some(Phase::Live(shard)) => Ok(Arc::clone(shard)),
@@ -164,7 +166,7 @@ impl<M: Persisted> Engine<M> {
         }
     }
 
-    /// Whether a partition is being loaded, and the machines that serve.
+    /// Returns whether any partition is still loading, and the shards that are loaded.
     pub fn live_shards(&self) -> (bool, Vec<Arc<LiveShard<M>>>) {
         let shards = self.0.shards.read();
         let loading = shards.values().any(|slot| matches!(slot.phase, Phase::Loading));
@@ -175,26 +177,26 @@ impl<M: Persisted> Engine<M> {
         (loading, live.collect())
     }
 
-    /// Has a command handled by the machine that its key belongs to.
+    /// Submits a command to the shard that its key maps to.
     ///
     /// # Errors
-    /// Where that is not here, or not yet, or too much waits there.
+    /// Fails if the shard is on another broker, is still loading, or has too many queued writes.
     pub async fn submit(&self, key: &str, command: M::Command) -> Result<M::Answer, ErrorCode> {
         self.shard(key)?.submit(command).await
     }
 
-    /// Submits what writes, and bounds the wait for the write. The write itself goes on.
+    /// Submits a command that writes, and waits for at most the write timeout. A timeout does not cancel the write.
     ///
     /// # Errors
-    /// Those of [`submit`](Engine::submit), and COORDINATOR_NOT_AVAILABLE when the time is up.
+    /// The errors of [`submit`](Engine::submit), and COORDINATOR_NOT_AVAILABLE on timeout.
     pub async fn write(&self, key: &str, command: M::Command) -> Result<M::Answer, ErrorCode> {
         self.in_time(self.submit(key, command)).await
     }
 
-    /// The same as a part of a producer's transaction.
+    /// Like [`write`](Engine::write), as part of a producer's transaction.
     ///
     /// # Errors
-    /// Those of [`write`](Engine::write).
+    /// See [`write`](Engine::write).
     pub async fn write_in(
         &self,
         transaction: Transaction,
@@ -210,8 +212,7 @@ impl<M: Persisted> Engine<M> {
         tokio::time::timeout(self.0.write_timeout, answer).await.unwrap_or(Err(ErrorCode::CoordinatorNotAvailable))
     }
 
-    /// Waits until the writes that are under way at a machine are decided, as long as a client waits for one. False when the
-    /// time is up before.
+    /// Waits for a shard's in-flight writes to complete, for at most the write timeout. Returns false on timeout.
     pub async fn settled(&self, shard: &LiveShard<M>) -> bool {
         tokio::time::timeout(self.0.write_timeout, shard.settled()).await.is_ok()
     }
@@ -224,7 +225,7 @@ impl<M: Persisted> Inner<M> {
         let started = self.clock.now();
         let loaded = load::load(&*self.log, partition, &mut machine, started).await;
         let mut shards = self.shards.write();
-        // Leadership may have changed meanwhile: then this load is nobody's.
+        // Discard the result if leadership changed during the load.
         let Some(slot) = shards.get_mut(&partition).filter(|s| s.epoch == epoch && matches!(s.phase, Phase::Loading))
         else {
             return;
@@ -233,11 +234,11 @@ impl<M: Persisted> Inner<M> {
         slot.phase = match loaded {
             Ok(loaded) => {
                 let (topic, records, foreign, broken) = (M::TOPIC, loaded.records, loaded.foreign, loaded.broken);
-                // An empty partition is no news: a new cluster has fifty of them.
+                // Log empty partitions at debug level, because a new cluster has fifty of them.
                 if records == 0 {
-                    tracing::debug!(topic, partition, took_ms, "coordinator loaded");
+                    tracing::debug!(topic, partition, took_ms, "coordinator finished loading");
                 } else {
-                    tracing::info!(topic, partition, records, foreign, broken, took_ms, "coordinator loaded");
+                    tracing::info!(topic, partition, records, foreign, broken, took_ms, "coordinator finished loading");
                 }
                 let log = Arc::clone(&self.log);
                 let shard =
@@ -252,7 +253,8 @@ impl<M: Persisted> Inner<M> {
                     topic = M::TOPIC,
                     partition,
                     %error,
-                    "a coordinator cannot load its log: what it keeps is not served until the partition changes leader"
+                    "coordinator failed to load its partition; its groups or transactions are unavailable until the \
+                     partition changes leader"
                 );
                 Phase::Failed
             }

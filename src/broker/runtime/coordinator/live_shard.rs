@@ -1,4 +1,4 @@
-//! One machine at work: requests take its lock, one task writes for it, one keeps its time.
+//! A running state machine. Requests take its lock, one task writes its records, and another runs its timers.
 
 mod writer;
 
@@ -18,40 +18,40 @@ use logbus_model::{ErrorCode, LeaderEpoch, PartitionId};
 use logbus_state::coordinator::{Millis, Now, OutcomeOf, Reply, Token};
 use logbus_wire::batch::EndTxnMarker;
 
-/// Writes that may wait behind the one under way. A partition that cannot commit must not fill the memory with commits
-/// that clients send again and again.
+/// Maximum number of writes queued behind the one in flight. Without it, client retries would exhaust memory while a
+/// partition cannot commit.
 const MAX_QUEUED: usize = 16_384;
 
-/// A machine that is loaded and serves.
+/// A state machine that is loaded and serving requests.
 ///
-/// Requests that change nothing in the log (heartbeats above all) are answered under the lock, without a task switch.
-/// Writes that arrive while one is under way wait together and go out as one batch: the more load, the fewer appends.
+/// Requests that write nothing, mainly heartbeats, are handled under the lock without a task switch. Writes that arrive
+/// while another is in flight are appended together as one batch, so higher load means fewer appends per write.
 pub struct LiveShard<M: Persisted> {
     partition: PartitionId,
     epoch: LeaderEpoch,
     log: Arc<dyn CoordinatorLog>,
     clock: Clock,
-    /// Largest batch to append.
+    /// Maximum batch size in bytes.
     max_batch: usize,
     /// How long requests wait for a batch that is not committed.
     write_timeout: Duration,
     state: Mutex<State<M>>,
-    /// Rings when the earliest deadline moved forward, and at the end.
+    /// Notified when the earliest deadline becomes earlier, and on stop.
     timer: Notify,
-    /// Counts finished writes, for those who wait until what is under way is decided.
+    /// Number of completed writes, watched by callers that wait for in-flight writes.
     finished: watch::Sender<u64>,
     tokens: AtomicU64,
 }
 
 struct State<M: Persisted> {
-    /// None once the leadership is lost.
+    /// `None` after leadership is lost.
     machine: Option<M>,
     waiting: HashMap<Token, oneshot::Sender<M::Answer>>,
     queue: Vec<Write<M>>,
-    /// Writes ever queued; those up to `finished` are decided.
+    /// Total number of writes queued. The first `finished` of them are complete.
     queued: u64,
     writing: bool,
-    /// When the timer task wakes up by itself.
+    /// The time at which the timer task will next wake up.
     alarm: Option<Millis>,
 }
 
@@ -59,7 +59,7 @@ impl<M: Persisted> State<M> {
     fn release(&mut self, replies: impl IntoIterator<Item = Reply<M::Answer>>) {
         for reply in replies {
             if let Some(waiter) = self.waiting.remove(&reply.to) {
-                // A closed connection does not wait any more.
+                // The receiver is gone if the connection was closed.
                 let _ = waiter.send(reply.answer);
             }
         }
@@ -67,7 +67,7 @@ impl<M: Persisted> State<M> {
 }
 
 impl<M: Persisted> LiveShard<M> {
-    /// Takes a machine that has replayed its log into service.
+    /// Starts serving with a state machine that has replayed its log.
     pub(super) fn start(
         mut machine: M,
         partition: PartitionId,
@@ -104,11 +104,12 @@ impl<M: Persisted> LiveShard<M> {
         shard
     }
 
-    /// Handles a request. Nothing happens before the first poll, and then everything up to the answer or the wait for it.
+    /// Handles a request. Nothing happens until the future is first polled; that poll runs the command up to its
+    /// response or the wait for it.
     ///
     /// # Errors
-    /// NOT_COORDINATOR when the leadership is lost before the answer is known, COORDINATOR_NOT_AVAILABLE for what can come
-    /// again while too many writes wait.
+    /// NOT_COORDINATOR if leadership is lost before the response is known. COORDINATOR_NOT_AVAILABLE for a retriable
+    /// command if too many writes are queued.
     pub async fn submit(self: &Arc<Self>, command: M::Command) -> Result<M::Answer, ErrorCode> {
         self.submit_as(M::can_come_again(&command), None, |machine, to, now| machine.handle(to, command, now)).await
     }
@@ -121,10 +122,10 @@ impl<M: Persisted> LiveShard<M> {
         self.submit_as(false, None, handle).await
     }
 
-    /// The same as a part of a transaction: what is written for it counts once that is committed.
+    /// Like [`LiveShard::submit`], as part of a transaction. The records take effect when the transaction commits.
     ///
     /// # Errors
-    /// As [`LiveShard::submit`].
+    /// See [`LiveShard::submit`].
     pub async fn submit_in(
         self: &Arc<Self>,
         transaction: Transaction,
@@ -149,7 +150,7 @@ impl<M: Persisted> LiveShard<M> {
             let machine = state.machine.as_mut().ok_or(ErrorCode::NotCoordinator)?;
             let mut outcome = handle(machine, token, self.clock.now());
             machine.log_events();
-            // The usual case: one reply, nothing to write. It needs no channel.
+            // Fast path: a single reply and nothing to write needs no channel.
             let simple = outcome.records.is_empty() && outcome.replies.len() == 1 && outcome.replies[0].to == token;
             if let Some(reply) = simple.then(|| outcome.replies.pop()).flatten() {
                 self.wake_timer(&state);
@@ -163,10 +164,10 @@ impl<M: Persisted> LiveShard<M> {
         waiter.await.map_err(|_| ErrorCode::NotCoordinator)
     }
 
-    /// Ends a producer's transaction here, and resolves when that is committed.
+    /// Writes a producer's transaction marker, and resolves when it is committed.
     ///
     /// # Errors
-    /// What the log refuses; NOT_COORDINATOR when the leadership is lost.
+    /// The log's append error, or NOT_COORDINATOR if leadership is lost.
     pub async fn end_transaction(
         self: &Arc<Self>,
         transaction: Transaction,
@@ -183,29 +184,29 @@ impl<M: Persisted> LiveShard<M> {
         ended.await.unwrap_or(Err(ErrorCode::NotCoordinator))
     }
 
-    /// The epoch in which this broker leads the partition.
+    /// Returns the leader epoch of the partition.
     pub const fn epoch(&self) -> LeaderEpoch {
         self.epoch
     }
 
-    /// Changes whenever a write is decided, and when the leadership is lost.
+    /// Returns a receiver that changes whenever a write completes, and when leadership is lost.
     pub fn decided(&self) -> watch::Receiver<u64> {
         self.finished.subscribe()
     }
 
-    /// Reads what is committed.
+    /// Reads the committed state.
     ///
     /// # Errors
-    /// NOT_COORDINATOR when the leadership is lost.
+    /// NOT_COORDINATOR if leadership is lost.
     pub fn read<T>(&self, look: impl FnOnce(&M) -> T) -> Result<T, ErrorCode> {
         self.state.lock().machine.as_ref().map(look).ok_or(ErrorCode::NotCoordinator)
     }
 
-    /// Resolves when every write that is under way now is decided.
+    /// Resolves when every write that is currently in flight has completed.
     pub async fn settled(&self) {
         let target = self.state.lock().queued;
         let mut finished = self.finished.subscribe();
-        // The sender lives in self: the wait cannot fail while we are here.
+        // This cannot fail, because `self` owns the sender.
         let _ = finished.wait_for(|done| *done >= target).await;
     }
 
@@ -215,13 +216,13 @@ impl<M: Persisted> LiveShard<M> {
         }
     }
 
-    /// Ends the service: everybody who waits looks for the next coordinator.
+    /// Stops the shard. Pending requests fail, so that clients find the new coordinator.
     pub(super) fn stop(&self) {
         let mut state = self.state.lock();
         if let Some(machine) = state.machine.take() {
             state.release(machine.unload());
         }
-        // Those whose write is still under way learn by their dropped channel.
+        // Requests with a write in flight fail when their channel is dropped.
         state.waiting.clear();
         state.queue.clear();
         let queued = state.queued;

@@ -1,4 +1,4 @@
-//! Replays a partition of an internal topic into a machine.
+//! Replays a partition of an internal topic into a state machine.
 
 use bytes::Bytes;
 
@@ -8,25 +8,25 @@ use logbus_model::{ErrorCode, Offset, PartitionId};
 use logbus_state::coordinator::Now;
 use logbus_wire::batch::{BatchError, BatchHeader, EndTxnMarker, RecordsIter, batches};
 
-/// The largest body of one batch once decompressed. A coordinator writes batches of `message.max.bytes`.
+/// Maximum decompressed size of a batch. A coordinator writes batches of up to `message.max.bytes`.
 const DECOMPRESSED_LIMIT: usize = 256 << 20;
 
-/// What a load met, for the log line at its end.
+/// Statistics of a load, logged when it finishes.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(super) struct Loaded {
     pub(super) records: u64,
-    /// Records of a type that this machine does not keep.
+    /// Records of a type that this state machine does not handle.
     pub(super) foreign: u64,
-    /// Records that could not be read.
+    /// Records that could not be decoded.
     pub(super) broken: u64,
 }
 
-/// Why a load ended early.
+/// The reason that a load failed.
 #[derive(Debug, thiserror::Error)]
 pub(super) enum LoadError {
-    #[error("reading at offset {at}: {}", .code.name())]
+    #[error("failed to read at offset {at}: {}", .code.name())]
     Read { at: Offset, code: ErrorCode },
-    #[error("the batch at offset {at} is not readable: {cause}")]
+    #[error("corrupt batch at offset {at}: {cause}")]
     Batch { at: Offset, cause: BatchError },
 }
 
@@ -47,7 +47,7 @@ pub(super) async fn load<M: Persisted>(
             break;
         }
         at = next;
-        // A long log must not keep a worker of the runtime to itself.
+        // Yield so that a long log does not monopolize a runtime worker.
         tokio::task::yield_now().await;
     }
     Ok(replay.loaded)
@@ -61,7 +61,7 @@ struct Replay<'a, M: Persisted> {
 }
 
 impl<M: Persisted> Replay<'_, M> {
-    /// Replays whole batches; gives the offset after the last.
+    /// Replays complete batches and returns the offset after the last one.
     fn chunk(&mut self, chunk: &Bytes, from: Offset) -> Result<Offset, LoadError> {
         let mut next = from;
         for batch in batches(chunk) {
@@ -78,7 +78,7 @@ impl<M: Persisted> Replay<'_, M> {
             let record = record?;
             if header.is_control() {
                 if let Some(marker) = EndTxnMarker::read(record.key, record.value)? {
-                    // While loading nobody waits: there are no replies.
+                    // No request is pending during a load, so there are no replies.
                     let _ = self.machine.end_transaction(header.producer_id, marker.committed, self.now);
                 }
                 continue;
@@ -90,10 +90,10 @@ impl<M: Persisted> Replay<'_, M> {
                 }
                 Some(Ok(Some(decoded))) => drop(self.machine.apply(decoded, self.now)),
                 Some(Ok(None)) => self.loaded.foreign += 1,
-                // One bad record must not take the whole partition down with it.
+                // One bad record must not make the whole partition unavailable.
                 Some(Err(error)) => {
                     self.loaded.broken += 1;
-                    tracing::error!(offset = record.offset.get(), %error, topic = M::TOPIC, "skipping a record that cannot be read");
+                    tracing::error!(offset = record.offset.get(), %error, topic = M::TOPIC, "skipping a record that cannot be decoded");
                 }
                 None => {
                     self.loaded.broken += 1;

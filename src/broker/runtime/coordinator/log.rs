@@ -1,4 +1,4 @@
-//! What the coordinator needs of the partitions of `__consumer_offsets`.
+//! The coordinator's interface to the partitions of its internal topic.
 
 use std::future::Future;
 use std::pin::Pin;
@@ -8,18 +8,18 @@ use bytes::Bytes;
 use logbus_model::{ErrorCode, LeaderEpoch, Offset, PartitionId};
 use logbus_state::produce::TransactionTerms;
 
-/// A boxed future of the log.
+/// A boxed future returned by [`CoordinatorLog`].
 pub type LogFuture<'a, T> = Pin<Box<dyn Future<Output = T> + Send + 'a>>;
 
 /// The partitions of an internal topic on this broker.
 pub trait CoordinatorLog: Send + Sync + 'static {
-    /// Appends one v2 batch (base offset 0, leader epoch unset) as its leader of `epoch`, with `acks=all`, and resolves
-    /// with the batch's first offset when the high watermark has passed it. `terms` are those of its transaction, if it is a
-    /// part of one.
+    /// Appends one v2 batch (base offset 0, leader epoch unset) as the leader of `epoch`, with `acks=all`. Resolves
+    /// with the batch's first offset once the high watermark has passed it. `terms` describe the batch's transaction,
+    /// if any.
     ///
-    /// The outcome is definite: an error says that the batch is not in the log, or that this broker does not lead the
-    /// partition in that epoch any more. While neither is known the future waits; bounding the client's wait is the
-    /// coordinator's business. (An error after an append that later commits would make memory and log differ.)
+    /// The result is definite: an error means that the batch is not in the log, or that this broker no longer leads the
+    /// partition in that epoch. The future stays pending while neither is known, and the coordinator is responsible for
+    /// timing out the client. An error for an append that commits later would make memory and the log diverge.
     fn append(
         &self,
         partition: PartitionId,
@@ -28,10 +28,11 @@ pub trait CoordinatorLog: Send + Sync + 'static {
         terms: TransactionTerms,
     ) -> LogFuture<'_, Result<Offset, ErrorCode>>;
 
-    /// Reads whole batches from the one that holds `from`, about `offsets.load.buffer.size` of them, at least one; empty
-    /// at the log's end. Resolves with [`ErrorCode::OffsetOutOfRange`] below the log's start.
+    /// Reads complete batches, starting with the one that contains `from`: about `offsets.load.buffer.size` bytes, and
+    /// at least one batch. Returns no bytes at the log end offset, and [`ErrorCode::OffsetOutOfRange`] below the log
+    /// start offset.
     fn read(&self, partition: PartitionId, from: Offset) -> LogFuture<'_, Result<Bytes, ErrorCode>>;
 
-    /// The first offset of the log.
+    /// Returns the log start offset.
     fn start(&self, partition: PartitionId) -> LogFuture<'_, Result<Offset, ErrorCode>>;
 }

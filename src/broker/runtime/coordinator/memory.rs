@@ -1,4 +1,4 @@
-//! An internal topic in memory, for tests: commits at once, or when told, or fails.
+//! An in-memory internal topic for tests. Appends commit immediately, commit on demand, or fail.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -29,27 +29,27 @@ impl MemoryLog {
         log
     }
 
-    /// A log that commits nothing until told.
+    /// Creates a log whose appends wait for [`MemoryLog::commit`].
     pub(crate) fn held() -> MemoryLog {
         MemoryLog(Arc::new(Inner { partitions: Mutex::default(), gate: Semaphore::new(0), failure: Mutex::new(None) }))
     }
 
-    /// Lets so many appends commit.
+    /// Allows this many appends to commit.
     pub(crate) fn commit(&self, appends: usize) {
         self.0.gate.add_permits(appends);
     }
 
-    /// Appends fail with this from now on; none heals.
+    /// Makes later appends fail with this error, or succeed again with `None`.
     pub(crate) fn fail(&self, error: Option<ErrorCode>) {
         *self.0.failure.lock() = error;
     }
 
-    /// How many batches were appended.
+    /// Returns the number of batches appended.
     pub(crate) fn appends(&self) -> usize {
         self.0.partitions.lock().values().map(|(_, _, count)| count).sum()
     }
 
-    /// Puts a batch there as it is, but for its base offset.
+    /// Stores a batch unchanged, except for its base offset.
     pub(crate) fn put(&self, partition: PartitionId, batch: &[u8]) -> Offset {
         let mut partitions = self.0.partitions.lock();
         let (bytes, end, count) = partitions.entry(partition).or_default();
@@ -77,7 +77,7 @@ impl CoordinatorLog for MemoryLog {
                 return Err(error);
             }
             let base = self.put(partition, &batch);
-            self.0.gate.acquire().await.expect("the gate stays open").forget();
+            self.0.gate.acquire().await.expect("the semaphore is never closed").forget();
             Ok(base)
         })
     }
@@ -89,7 +89,7 @@ impl CoordinatorLog for MemoryLog {
             if from >= *end {
                 return Ok(Bytes::new());
             }
-            // One batch at a time: the loader must not depend on getting all.
+            // Return one batch at a time, so that the loader cannot rely on getting everything at once.
             let mut at = 0;
             loop {
                 let header = BatchHeader::parse(&bytes[at..]).expect("a batch");

@@ -1,4 +1,4 @@
-//! Packs what a machine decided into batches.
+//! Packs the records of a state machine into batches.
 
 use std::mem;
 
@@ -11,28 +11,28 @@ use logbus_state::coordinator::{OutcomeOf, Replies};
 use logbus_state::produce::TransactionTerms;
 use logbus_wire::batch::{BatchBuilder, BuilderOptions, EndTxnMarker, RecordToWrite, end_txn_batch};
 
-/// A producer's transaction, as a part of which records are written.
+/// The producer transaction that records are written in.
 #[derive(Clone, Copy, Debug)]
 pub struct Transaction {
-    /// Whose it is.
+    /// The producer id.
     pub producer: ProducerId,
     /// The producer's epoch.
     pub epoch: ProducerEpoch,
-    /// What the log is to know of it.
+    /// The transaction details that the log needs for the append.
     pub terms: TransactionTerms,
 }
 
-/// Something to write.
+/// A queued write.
 pub(super) enum Write<M: Persisted> {
-    /// What the machine decided, perhaps as a part of a transaction.
+    /// The outcome of a command, optionally within a transaction.
     Outcome(OutcomeOf<M>, Option<Transaction>),
-    /// The end of a transaction, and who waits for it.
+    /// A transaction marker, and the channel for its result.
     End(Transaction, EndTxnMarker, oneshot::Sender<Result<(), ErrorCode>>),
 }
 
-/// What is to be done once a batch is committed, or was refused.
+/// The action to take when a batch is committed or fails.
 pub(super) enum Then<M: Persisted> {
-    /// Apply records, perhaps as a part of a transaction, and answer.
+    /// Apply the records, optionally within a transaction, and send the replies.
     Apply(Vec<M::Record>, Replies<M::Answer>, Option<Transaction>),
     /// End a transaction.
     End(Transaction, EndTxnMarker, oneshot::Sender<Result<(), ErrorCode>>),
@@ -42,12 +42,12 @@ pub(super) enum Then<M: Persisted> {
 pub(super) struct Batch<M: Persisted> {
     pub(super) bytes: Bytes,
     pub(super) then: Then<M>,
-    /// Writes that end with this batch.
+    /// Number of writes that this batch completes.
     pub(super) ends: u64,
 }
 
 impl<M: Persisted> Batch<M> {
-    /// The transaction that it is a part of.
+    /// Returns the transaction that the batch belongs to.
     pub(super) const fn transaction(&self) -> Option<&Transaction> {
         match &self.then {
             Then::Apply(_, _, transaction) => transaction.as_ref(),
@@ -56,8 +56,8 @@ impl<M: Persisted> Batch<M> {
     }
 }
 
-/// Packs writes into as few batches as `max` bytes allow. The records of one outcome stay together unless they alone
-/// are more than a batch holds; its replies go with its last record. A transaction has batches of its own.
+/// Packs writes into as few batches of at most `max` bytes as possible. The records of one outcome stay together unless
+/// they exceed a batch on their own, and its replies go with its last record. A transaction gets its own batches.
 pub(super) fn pack<M: Persisted>(writes: Vec<Write<M>>, max: usize, now: TimestampMs) -> Vec<Batch<M>> {
     let mut packer = Packer {
         max,
@@ -127,7 +127,7 @@ impl<M: Persisted> Packer<M> {
     fn options(&self) -> BuilderOptions {
         match self.transaction {
             None => BuilderOptions::default(),
-            // Nobody counts what a coordinator writes for a producer.
+            // Sequence numbers are not checked for records that a coordinator writes on behalf of a producer.
             Some(Transaction { producer, epoch, .. }) => BuilderOptions {
                 producer_id: producer,
                 producer_epoch: epoch,
@@ -155,7 +155,7 @@ impl<M: Persisted> Packer<M> {
 
     fn close(&mut self) {
         let Some(builder) = self.builder.take() else { return };
-        // Uncompressed and within `max`, which is far below the format's limit: it cannot fail.
+        // This cannot fail: the batch is uncompressed and within `max`, which is far below the format's limit.
         let bytes = builder.build().expect("an uncompressed batch below 2 GiB builds");
         let (records, replies) = (mem::take(&mut self.records), mem::take(&mut self.replies));
         self.done.push(Batch {

@@ -1,4 +1,4 @@
-//! A coordinator's log: the partitions of its internal topic on this broker.
+//! The [`CoordinatorLog`] implementation on this broker's replicas.
 
 use std::sync::Arc;
 
@@ -10,17 +10,17 @@ use crate::runtime::replicas::Replicas;
 use logbus_model::{ErrorCode, LeaderEpoch, Offset, PartitionId, TimestampMs};
 use logbus_state::produce::TransactionTerms;
 
-/// An internal topic, as its coordinator wants it.
+/// The local partitions of a coordinator's internal topic.
 #[derive(Debug)]
 pub struct PartitionLog {
     replicas: Arc<Replicas>,
     topic: &'static str,
-    /// Bytes of one read while a coordinator loads.
+    /// Size of each read while the coordinator loads.
     load_bytes: usize,
 }
 
 impl PartitionLog {
-    /// Over the broker's replicas.
+    /// Creates a log backed by the broker's replicas of `topic`.
     pub fn new(replicas: Arc<Replicas>, topic: &'static str, load_bytes: i32) -> PartitionLog {
         PartitionLog { replicas, topic, load_bytes: usize::try_from(load_bytes).unwrap_or(0) }
     }
@@ -54,7 +54,7 @@ impl CoordinatorLog for PartitionLog {
     fn read(&self, partition: PartitionId, from: Offset) -> LogFuture<'_, Result<Bytes, ErrorCode>> {
         Box::pin(async move {
             let (partition, bytes) = (self.partition(partition)?, self.load_bytes);
-            // A cold log is read from disk: not on a worker.
+            // A cold log is read from disk, so keep the read off the runtime workers.
             let read = tokio::task::spawn_blocking(move || partition.read_copied(from, bytes)).await;
             read.map_err(|_| ErrorCode::KafkaStorageError)?.map(|(bytes, _)| bytes)
         })
@@ -65,7 +65,7 @@ impl CoordinatorLog for PartitionLog {
     }
 }
 
-/// A partition that is not here any more has another leader: the group's members are to look for that.
+/// Maps a missing partition to NOT_LEADER_OR_FOLLOWER, so that group members look for the new coordinator.
 fn led_elsewhere(code: ErrorCode) -> ErrorCode {
     if code == ErrorCode::UnknownTopicOrPartition { ErrorCode::NotLeaderOrFollower } else { code }
 }

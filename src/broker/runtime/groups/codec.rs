@@ -1,8 +1,8 @@
-//! The machine's records as Kafka 4 writes them to `__consumer_offsets`, byte for byte, and back.
+//! Encoding and decoding of `__consumer_offsets` records, byte for byte as Kafka 4 writes them.
 //!
-//! A key is an int16 type and fields: 0 or 1 an offset, 2 a classic group. A value is an int16 version and fields:
-//! offsets at version 4 (1 where the client asked for a retention of its own), groups at version 3
-//! (`GroupCoordinatorRecordHelpers`). All versions are read.
+//! A key is an int16 type followed by fields: 0 or 1 for an offset, 2 for a classic group. A value is an int16 version
+//! followed by fields. Offsets are written at version 4 (version 1 if the client set its own retention time) and groups
+//! at version 3 (`GroupCoordinatorRecordHelpers`). All versions can be read.
 
 use std::sync::Arc;
 
@@ -103,7 +103,7 @@ fn encode_group(group: &GroupMetadata) -> Bytes {
     tagged(GROUP_VALUE, &value, GROUP_VALUE)
 }
 
-/// None for KIP-848 and later groups.
+/// Returns `None` for records of KIP-848 and later group types.
 fn decode(key: &[u8], value: Option<&[u8]>) -> Result<Option<Record>, DecodeError> {
     let mut key = Reader::new(Bytes::copy_from_slice(key));
     let kind = key.i16()?;
@@ -160,7 +160,8 @@ fn decode_group(input: &mut Reader) -> Result<GroupMetadata, DecodeError> {
                 client_host: m.client_host.into(),
                 rebalance_timeout_ms: m.rebalance_timeout,
                 session_timeout_ms: m.session_timeout,
-                // The reader hands out slices of the record: copied, so that a group does not hold its whole batch.
+                // The reader returns slices of the record. Copy them so that a group does not keep the whole batch in
+                // memory.
                 subscription: Bytes::copy_from_slice(&m.subscription),
                 assignment: Bytes::copy_from_slice(&m.assignment),
             })
@@ -220,7 +221,7 @@ mod tests {
     }
 
     #[test]
-    fn an_offset_with_a_retention_of_its_own_is_written_at_version_1() {
+    fn an_offset_with_custom_retention_is_written_at_version_1() {
         let (_, value) = encode(&offset(Some(CommittedOffset { expires_at: Some(TimestampMs(9)), ..committed() })));
         let fields = ["0001", "000000000000002a", "00016d", "0000000000000102", "0000000000000009"];
         assert_eq!(hex(&value.unwrap()), fields.concat());
@@ -269,7 +270,7 @@ mod tests {
     }
 
     #[test]
-    fn records_of_other_group_types_are_passed_over() {
+    fn records_of_other_group_types_are_skipped() {
         for kind in [3i16, 5, 11, 17, 99] {
             assert_eq!(decode(&kind.to_be_bytes(), None), Ok(None));
         }
@@ -278,7 +279,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn what_is_written_reads_back(
+        fn offset_records_round_trip(
             (offset_at, epoch, at) in (any::<i64>(), -1i32.., 0i64..),
             metadata in "\\PC{0,20}",
             expires in prop::option::of(0i64..),
@@ -300,7 +301,7 @@ mod tests {
         }
 
         #[test]
-        fn any_bytes_are_read_or_refused(key in prop::collection::vec(any::<u8>(), 0..40), value in prop::collection::vec(any::<u8>(), 0..80)) {
+        fn decoding_arbitrary_bytes_does_not_panic(key in prop::collection::vec(any::<u8>(), 0..40), value in prop::collection::vec(any::<u8>(), 0..80)) {
             let _ = decode(&key, Some(&value));
         }
     }

@@ -1,4 +1,4 @@
-//! The group coordinator of this broker: what clients ask of groups, in the machine's words.
+//! This broker's group coordinator, which converts client requests to state machine commands.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -13,21 +13,21 @@ use logbus_state::groups::{
 };
 use logbus_wire::batch::EndTxnMarker;
 
-/// Settings of the coordinator beside those of its machines.
+/// Config of the group coordinator.
 #[derive(Clone, Debug)]
 pub struct CoordinatorSettings {
-    /// What the machines obey.
+    /// Config of the group state machines.
     pub groups: GroupConfig,
-    /// `offsets.commit.timeout.ms`: how long a client waits for a write of the coordinator.
+    /// `offsets.commit.timeout.ms`: how long a client waits for a coordinator write.
     pub commit_timeout: Duration,
-    /// Largest batch that the coordinator appends: `max.message.bytes` of `__consumer_offsets`.
+    /// Maximum batch size: `max.message.bytes` of `__consumer_offsets`.
     pub max_batch_bytes: usize,
-    /// `offsets.topic.num.partitions`: holds until the topic exists and says otherwise.
+    /// `offsets.topic.num.partitions`: the partition count to assume until the topic exists.
     pub partitions: i32,
 }
 
 impl CoordinatorSettings {
-    /// What a broker's settings say.
+    /// Reads the settings from the broker config.
     pub fn from_config(config: &BrokerConfig) -> CoordinatorSettings {
         let defaults = CoordinatorSettings::default();
         let at_least_zero = |n: i32| usize::try_from(n).unwrap_or(0);
@@ -60,23 +60,23 @@ impl Default for CoordinatorSettings {
     }
 }
 
-/// Longest string that a persisted key or member can hold: they are written with int16 lengths.
+/// Maximum length of a string in a stored key or member. These strings have int16 lengths.
 const LONGEST_TEXT: usize = 32_000;
 
 /// The group coordinator. Cheap to clone.
 #[derive(Clone)]
 pub struct GroupCoordinator(Engine<Shard>);
 
-/// A committed position as OffsetFetch reports it.
+/// A committed offset, as OffsetFetch returns it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct FetchedOffset {
     /// The topic.
     pub topic: Arc<str>,
     /// The partition.
     pub partition: PartitionId,
-    /// The position.
+    /// The committed offset.
     pub committed: CommittedOffset,
-    /// A transaction is open that will say otherwise, or not, and whoever asked waits for that.
+    /// Whether an open transaction may still change the offset, and the client requires stable offsets.
     pub is_unstable: bool,
 }
 
@@ -87,7 +87,7 @@ impl std::fmt::Debug for GroupCoordinator {
 }
 
 impl GroupCoordinator {
-    /// A coordinator that leads no partition yet.
+    /// Creates a coordinator that does not lead any partition yet.
     pub fn new(log: Arc<dyn CoordinatorLog>, settings: CoordinatorSettings) -> GroupCoordinator {
         let CoordinatorSettings { groups, commit_timeout, max_batch_bytes, partitions } = settings;
         GroupCoordinator(Engine::new(
@@ -97,25 +97,25 @@ impl GroupCoordinator {
         ))
     }
 
-    /// What runs the groups.
+    /// Returns the engine that runs the group state machines.
     pub const fn engine(&self) -> &Engine<Shard> {
         &self.0
     }
 
-    /// Topics were deleted: tombstones for the offsets of all groups follow, in the background.
+    /// Writes tombstones for all groups' offsets of deleted topics, in the background.
     pub fn on_topics_deleted(&self, topics: HashMap<TopicName, Uuid>) {
         let topics = Arc::new(topics);
         for shard in self.0.live_shards().1 {
             let topics = Arc::clone(&topics);
             tokio::spawn(async move {
-                // The machine does not know yet what a commit under way will leave.
+                // Wait for in-flight commits, whose offsets the state machine does not have yet.
                 shard.settled().await;
                 shard.submit(Command::ForgetTopics(topics)).await
             });
         }
     }
 
-    /// How many groups this broker coordinates.
+    /// Returns the number of groups that this broker coordinates.
     pub fn group_count(&self) -> usize {
         self.0.live_shards().1.iter().filter_map(|shard| shard.read(Shard::group_count).ok()).sum()
     }
@@ -127,21 +127,21 @@ impl GroupCoordinator {
         self.0.live_shards().1.iter().filter_map(|shard| shard.read(of_shard).ok()).flatten().collect()
     }
 
-    /// Waits until the writes that are under way at a shard are decided.
+    /// Waits for a shard's in-flight writes to complete.
     ///
     /// # Errors
-    /// NOT_COORDINATOR when that takes too long, as in Kafka (`handleOffsetFetchException`): older consumers do not try an
-    /// OffsetFetch again for COORDINATOR_NOT_AVAILABLE.
+    /// NOT_COORDINATOR on timeout, as in Kafka (`handleOffsetFetchException`), because older consumers do not retry
+    /// OffsetFetch after COORDINATOR_NOT_AVAILABLE.
     async fn settled(&self, shard: &LiveShard<Shard>) -> Result<(), ErrorCode> {
         if self.0.settled(shard).await { Ok(()) } else { Err(ErrorCode::NotCoordinator) }
     }
 
-    /// JoinGroup.
+    /// Handles JoinGroup.
     pub async fn join(&self, join: Join) -> JoinAnswer {
         self.join_with_reason(join, None).await
     }
 
-    /// JoinGroup, with the reason that the client sent (KIP-800).
+    /// Handles JoinGroup, with the reason that the client sent (KIP-800).
     pub(crate) async fn join_with_reason(&self, join: Join, reason: Option<&str>) -> JoinAnswer {
         let member_id: Arc<str> = join.member_id.as_str().into();
         match self.try_join(join, reason).await {
@@ -170,7 +170,7 @@ impl GroupCoordinator {
         }
     }
 
-    /// SyncGroup.
+    /// Handles SyncGroup.
     pub async fn sync(&self, sync: Sync) -> SyncAnswer {
         let group = sync.group.clone();
         let answer = match check_group(&group) {
@@ -184,7 +184,7 @@ impl GroupCoordinator {
         }
     }
 
-    /// Heartbeat. While the group loads a member is taken to be alive: it can do nothing about it.
+    /// Handles Heartbeat. It succeeds while the group is loading, because the member could do nothing about an error.
     pub async fn heartbeat(&self, beat: Heartbeat) -> ErrorCode {
         if let Err(error) = check_group(&beat.group) {
             return error;
@@ -198,12 +198,12 @@ impl GroupCoordinator {
         }
     }
 
-    /// LeaveGroup.
+    /// Handles LeaveGroup.
     pub async fn leave(&self, leave: Leave) -> LeaveAnswer {
         self.leave_with_reasons(leave, &[]).await
     }
 
-    /// LeaveGroup, with the reasons that the client sent, in the order of the members (KIP-800).
+    /// Handles LeaveGroup, with the reasons that the client sent, in member order (KIP-800).
     pub(crate) async fn leave_with_reasons(&self, leave: Leave, reasons: &[Option<String>]) -> LeaveAnswer {
         let answer = match check_group(&leave.group).and_then(|()| self.0.shard(&leave.group)) {
             Ok(shard) => {
@@ -219,7 +219,8 @@ impl GroupCoordinator {
         }
     }
 
-    /// OffsetCommit: one code per position, in order. The empty group id is allowed, as it always was.
+    /// Handles OffsetCommit and returns one error code per offset, in order. The empty group id is allowed for backward
+    /// compatibility.
     pub async fn commit(&self, commit: Commit) -> Vec<ErrorCode> {
         let (group, count) = (commit.group.clone(), commit.offsets.len());
         if group.len() > LONGEST_TEXT {
@@ -232,7 +233,8 @@ impl GroupCoordinator {
         }
     }
 
-    /// TxnOffsetCommit: positions that count once the producer's transaction is committed; a code for each, in order.
+    /// Handles TxnOffsetCommit and returns one error code per offset, in order. The offsets take effect when the
+    /// producer's transaction commits.
     pub async fn commit_in(&self, transaction: Transaction, commit: Commit) -> Vec<ErrorCode> {
         let (group, count) = (commit.group.clone(), commit.offsets.len());
         if let Err(error) = check_group(&group) {
@@ -245,10 +247,10 @@ impl GroupCoordinator {
         }
     }
 
-    /// Ends a producer's transaction in a partition of `__consumer_offsets`.
+    /// Writes a producer's transaction marker to a partition of `__consumer_offsets`.
     ///
     /// # Errors
-    /// What the log refuses, and where this broker is not its coordinator.
+    /// Fails if the append fails or this broker is not the partition's coordinator.
     pub async fn end_transaction(
         &self,
         partition: PartitionId,
@@ -259,12 +261,13 @@ impl GroupCoordinator {
         self.0.in_time(shard.end_transaction(transaction, marker)).await
     }
 
-    /// OffsetFetch of some partitions, in order; none where nothing is committed. With `stable` the answer reflects every
-    /// commit that was under way when the request came, and UNSTABLE_OFFSET_COMMIT stands where a transaction is open that
-    /// has not said yet whether its own counts.
+    /// Handles OffsetFetch for the given partitions, in order. A partition without a committed offset gets `None`. With
+    /// `stable`, the result includes every commit that was in flight when the request arrived, and a partition with a
+    /// pending transactional commit gets UNSTABLE_OFFSET_COMMIT.
     ///
     /// # Errors
-    /// Where this broker is not the group's coordinator, or not yet, or its log decides nothing.
+    /// Fails if this broker is not the group's coordinator, is still loading, or times out waiting for in-flight
+    /// writes.
     pub async fn offsets(
         &self,
         group: &str,
@@ -288,10 +291,11 @@ impl GroupCoordinator {
         })
     }
 
-    /// OffsetFetch of everything, by topic and partition.
+    /// Handles OffsetFetch for all partitions, ordered by topic and partition.
     ///
     /// # Errors
-    /// Where this broker is not the group's coordinator, or not yet, or its log decides nothing.
+    /// Fails if this broker is not the group's coordinator, is still loading, or times out waiting for in-flight
+    /// writes.
     pub async fn all_offsets(&self, group: &str, stable: bool) -> Result<Vec<FetchedOffset>, ErrorCode> {
         let shard = self.0.shard(group)?;
         if stable {
@@ -308,10 +312,10 @@ impl GroupCoordinator {
         })
     }
 
-    /// OffsetDelete: one code per partition, in order.
+    /// Handles OffsetDelete and returns one error code per partition, in order.
     ///
     /// # Errors
-    /// The error of the whole request.
+    /// The top-level error of the request.
     pub async fn delete_offsets(&self, delete: DeleteOffsets) -> Result<Vec<ErrorCode>, ErrorCode> {
         check_group(&delete.group)?;
         let group = delete.group.clone();
@@ -321,7 +325,7 @@ impl GroupCoordinator {
         }
     }
 
-    /// DeleteGroups of one group.
+    /// Handles DeleteGroups for one group.
     pub async fn delete_group(&self, group: &str) -> ErrorCode {
         match self.0.write(group, Command::DeleteGroups(vec![group.to_owned()])).await {
             Ok(Answer::DeleteGroups(codes)) => codes.first().copied().unwrap_or(ErrorCode::UnknownServerError),
@@ -330,10 +334,10 @@ impl GroupCoordinator {
         }
     }
 
-    /// ListGroups: every group of this broker.
+    /// Handles ListGroups, returning every group that this broker coordinates.
     ///
     /// # Errors
-    /// COORDINATOR_LOAD_IN_PROGRESS while a shard is missing from the answer.
+    /// COORDINATOR_LOAD_IN_PROGRESS while any shard is loading.
     pub fn list(&self) -> Result<Vec<GroupListing>, ErrorCode> {
         let (loading, shards) = self.0.live_shards();
         if loading {
@@ -341,16 +345,17 @@ impl GroupCoordinator {
         }
         let mut groups = Vec::new();
         for shard in shards {
-            // A shard that just ended has no groups to list here.
+            // A shard that has just stopped has no groups on this broker.
             let _ = shard.read(|machine| groups.extend(machine.list()));
         }
         Ok(groups)
     }
 
-    /// DescribeGroups of one group; none where it is unknown. The empty group id may be one, from old commits.
+    /// Handles DescribeGroups for one group. Returns `None` if it does not exist. A group with an empty id can exist,
+    /// from old offset commits.
     ///
     /// # Errors
-    /// Where this broker is not the group's coordinator, or not yet.
+    /// Fails if this broker is not the group's coordinator or is still loading.
     pub fn describe(&self, group: &str) -> Result<Option<GroupDescription>, ErrorCode> {
         self.0.shard(group)?.read(|machine| machine.describe(group))
     }

@@ -1,4 +1,4 @@
-//! The coordinator over a log in memory.
+//! Tests of the group coordinator on an in-memory log.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -92,11 +92,11 @@ fn commit(group: &str, topic: &str, offset: i64) -> Commit {
 async fn committed(coordinator: &GroupCoordinator, group: &str, topic: &str) -> Option<i64> {
     let partitions = [(Arc::from(topic), 0)];
     let offsets = coordinator.offsets(group, &partitions, false).await.expect("coordinator");
-    offsets[0].clone().expect("no transaction holds it").map(|o| o.offset.get())
+    offsets[0].clone().expect("the offset is stable").map(|o| o.offset.get())
 }
 
 #[tokio::test]
-async fn a_group_survives_the_coordinator_that_served_it() {
+async fn group_state_survives_a_coordinator_failover() {
     let log = MemoryLog::new();
     let coordinator = leading(&log, settings()).await;
     let member = joined(&coordinator, "g").await.member_id.to_string();
@@ -139,7 +139,7 @@ async fn commits_that_arrive_together_share_an_append() {
 }
 
 #[tokio::test]
-async fn a_stable_fetch_waits_for_commits_under_way_and_a_plain_one_does_not() {
+async fn only_a_stable_fetch_waits_for_in_flight_commits() {
     let log = MemoryLog::held();
     let coordinator = leading(&log, settings()).await;
     let committing = tokio::spawn({
@@ -162,7 +162,7 @@ async fn a_stable_fetch_waits_for_commits_under_way_and_a_plain_one_does_not() {
 }
 
 #[tokio::test]
-async fn a_write_that_fails_is_answered_and_the_next_one_succeeds() {
+async fn failed_write_returns_an_error_and_the_next_write_succeeds() {
     let log = MemoryLog::new();
     let coordinator = leading(&log, settings()).await;
     log.fail(Some(ErrorCode::NotEnoughReplicas));
@@ -172,7 +172,7 @@ async fn a_write_that_fails_is_answered_and_the_next_one_succeeds() {
 }
 
 #[tokio::test]
-async fn a_client_does_not_wait_longer_for_the_log_than_the_commit_timeout() {
+async fn requests_fail_after_the_commit_timeout() {
     let log = MemoryLog::held();
     let coordinator = leading(&log, CoordinatorSettings { commit_timeout: Duration::ZERO, ..settings() }).await;
     assert_eq!(coordinator.commit(commit("g", "t", 1)).await, [ErrorCode::CoordinatorNotAvailable]);
@@ -190,7 +190,7 @@ async fn writes_behind_an_uncommitted_batch_time_out_and_are_never_written() {
     for offset in [1, 2] {
         assert_eq!(shard.submit(Command::Commit(commit("g", "t", offset))).await, timed_out);
     }
-    assert!(!coordinator.engine().settled(&shard).await, "the first commit is still undecided");
+    assert!(!coordinator.engine().settled(&shard).await, "the first commit is still in flight");
     log.commit(2);
     shard.settled().await;
     assert_eq!((committed(&coordinator, "g", "t").await, log.appends()), (Some(1), 1));
@@ -210,7 +210,7 @@ async fn a_sync_group_request_times_out_when_its_assignment_is_not_committed() {
 }
 
 #[tokio::test]
-async fn a_commit_under_way_goes_with_its_deleted_topic() {
+async fn deleting_a_topic_removes_an_in_flight_commit() {
     let log = MemoryLog::held();
     let coordinator = leading(&log, settings()).await;
     let committing = tokio::spawn({
@@ -229,11 +229,11 @@ async fn a_commit_under_way_goes_with_its_deleted_topic() {
             tokio::task::yield_now().await;
         }
     };
-    tokio::time::timeout(Duration::from_secs(120), forgotten).await.expect("the offset goes");
+    tokio::time::timeout(Duration::from_secs(120), forgotten).await.expect("the offset is deleted");
 }
 
 #[tokio::test]
-async fn commits_are_refused_when_too_many_wait_for_the_log() {
+async fn rejects_commits_when_the_write_queue_is_full() {
     let log = MemoryLog::held();
     let coordinator = leading(&log, settings()).await;
     let commits: Vec<_> = (0..20_000)
@@ -248,7 +248,7 @@ async fn commits_are_refused_when_too_many_wait_for_the_log() {
     for commit in commits {
         refused += usize::from(commit.await.unwrap() == [ErrorCode::CoordinatorNotAvailable]);
     }
-    assert!((3_000..4_000).contains(&refused), "{refused} of 20,000 refused");
+    assert!((3_000..4_000).contains(&refused), "{refused} of 20,000 rejected");
 }
 
 #[tokio::test]
@@ -266,7 +266,7 @@ async fn an_outcome_larger_than_a_batch_is_split() {
 }
 
 #[tokio::test]
-async fn without_leadership_clients_look_elsewhere() {
+async fn returns_not_coordinator_without_leadership() {
     let log = MemoryLog::new();
     let coordinator = GroupCoordinator::new(Arc::new(log.clone()), settings());
     assert_eq!(coordinator.join(join("g", "")).await.error, ErrorCode::NotCoordinator);
@@ -291,7 +291,7 @@ async fn without_leadership_clients_look_elsewhere() {
 }
 
 #[tokio::test]
-async fn requests_are_checked_before_they_reach_a_group() {
+async fn validates_requests_before_they_reach_a_group() {
     let coordinator = leading(&MemoryLog::new(), settings()).await;
     assert_eq!(coordinator.join(join("", "")).await.error, ErrorCode::InvalidGroupId);
     for session_timeout_ms in [5_999, 1_800_001] {
@@ -304,7 +304,7 @@ async fn requests_are_checked_before_they_reach_a_group() {
 }
 
 #[tokio::test]
-async fn offsets_of_a_transaction_count_when_its_marker_says_so() {
+async fn transactional_offsets_apply_only_after_a_commit_marker() {
     let log = MemoryLog::new();
     let partition = leading(&MemoryLog::new(), settings()).await.engine().partition_of("g");
     for (producer, offset, committed) in [(1, 10, Some(true)), (2, 20, Some(false)), (3, 30, None)] {

@@ -1,4 +1,4 @@
-//! What a token of OAUTHBEARER proves.
+//! Validation of OAUTHBEARER tokens.
 
 use std::sync::Arc;
 
@@ -8,31 +8,31 @@ use logbus_credentials::jaas::LoginModule;
 use logbus_credentials::oauth::TokenChecker;
 use logbus_model::{TimestampMs, base64_decode};
 
-/// Whom a token stands for.
+/// The identity in a valid token.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Bearer {
-    /// The user.
+    /// The principal name.
     pub name: String,
-    /// When the token ends.
+    /// The token's expiry time.
     pub ends: TimestampMs,
 }
 
-/// Why a token is refused.
+/// The reason that a token was rejected.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct BearerRefusal {
-    /// For the log: a client is only told that the token is invalid, or what scope it lacks.
+    /// The reason, for the log only. The client learns only that the token is invalid or which scope it lacks.
     pub why: String,
-    /// The scope that a token must have, when that is what it lacks.
+    /// The required scope, if the token lacks it.
     pub scope: Option<String>,
 }
 
 impl BearerRefusal {
-    /// An invalid token.
+    /// Creates an `invalid_token` error.
     pub fn new(why: impl Into<String>) -> BearerRefusal {
         BearerRefusal { why: why.into(), scope: None }
     }
 
-    /// What the client is told (RFC 7628, 3.2.2), letter by letter as `OAuthBearerSaslServer` writes it.
+    /// Returns the error sent to the client (RFC 7628, section 3.2.2), exactly as `OAuthBearerSaslServer` writes it.
     pub fn to_json(&self) -> String {
         match &self.scope {
             Some(scope) => format!("{{\"status\":\"insufficient_scope\", \"scope\":\"{scope}\"}}"),
@@ -41,26 +41,26 @@ impl BearerRefusal {
     }
 }
 
-/// How tokens are judged.
+/// The method of validating tokens.
 pub enum BearerRules {
-    /// By what they say of themselves, which anybody can write (`OAuthBearerUnsecuredValidatorCallbackHandler`).
+    /// Trust the claims of unsigned tokens, which anyone can forge (`OAuthBearerUnsecuredValidatorCallbackHandler`).
     Unsecured(Unsecured),
-    /// By the keys of their provider (`OAuthBearerValidatorCallbackHandler`).
+    /// Verify signatures with the provider's keys (`OAuthBearerValidatorCallbackHandler`).
     Signed(Arc<TokenChecker>),
 }
 
 impl BearerRules {
-    /// The rules of a login module with the options `unsecuredValidator…`.
+    /// Reads the `unsecuredValidator…` options of a login module.
     ///
     /// # Errors
-    /// The option that makes no sense.
+    /// Returns a message that names the invalid option.
     pub fn unsecured(module: &LoginModule) -> Result<BearerRules, String> {
         let option = |name: &str| module.option(name).map(str::trim).filter(|text| !text.is_empty());
         let skew_ms = match option("unsecuredValidatorAllowableClockSkewMs") {
             None => 0,
-            Some(text) => text
-                .parse::<u32>()
-                .map_err(|_| format!("unsecuredValidatorAllowableClockSkewMs={text} is no number of milliseconds"))?,
+            Some(text) => text.parse::<u32>().map_err(|_| {
+                format!("unsecuredValidatorAllowableClockSkewMs={text} is not a valid number of milliseconds")
+            })?,
         };
         Ok(BearerRules::Unsecured(Unsecured {
             principal_claim: option("unsecuredValidatorPrincipalClaimName").unwrap_or("sub").to_owned(),
@@ -72,7 +72,7 @@ impl BearerRules {
         }))
     }
 
-    /// Whom a token stands for at this time.
+    /// Validates a token at time `now` and returns its identity.
     pub fn judge(&self, token: &str, now: TimestampMs) -> Result<Bearer, BearerRefusal> {
         match self {
             BearerRules::Unsecured(rules) => rules.judge(token, now),
@@ -84,7 +84,7 @@ impl BearerRules {
     }
 }
 
-/// The options of the login module.
+/// The login module options for validating unsigned tokens.
 pub struct Unsecured {
     principal_claim: String,
     scope_claim: String,
@@ -97,49 +97,53 @@ impl Unsecured {
         let refused = |why: &str| BearerRefusal::new(why);
         let parts: Vec<&str> = token.splitn(4, '.').collect();
         let [header, claims, signature] = parts[..] else {
-            return Err(refused("it does not have three parts"));
+            return Err(refused("the token does not have three parts"));
         };
         let (header, claims) = (object(header)?, object(claims)?);
         if header.get("alg").and_then(Value::as_str) != Some("none") || !signature.is_empty() {
-            return Err(refused("it is signed, and no keys are set to check that with"));
+            return Err(refused("the token is signed, but no keys are configured to verify it"));
         }
         let number = |name: &str| match claims.get(name) {
             None => Ok(None),
-            Some(value) => value.as_f64().map(Some).ok_or_else(|| BearerRefusal::new(format!("{name} is no number"))),
+            Some(value) => value
+                .as_f64()
+                .map(Some)
+                .ok_or_else(|| BearerRefusal::new(format!("the token's {name} claim is not a number"))),
         };
         let name = claims.get(&self.principal_claim).and_then(Value::as_str).filter(|name| !name.trim().is_empty());
-        let name = name.ok_or_else(|| BearerRefusal::new(format!("it has no {}", self.principal_claim)))?;
-        let ends = number("exp")?.ok_or_else(|| refused("it has no exp"))?;
+        let name =
+            name.ok_or_else(|| BearerRefusal::new(format!("the token has no {} claim", self.principal_claim)))?;
+        let ends = number("exp")?.ok_or_else(|| refused("the token has no exp claim"))?;
         let (issued, now) = (number("iat")?, now.0 as f64);
         if issued.is_some_and(|issued| issued * 1000.0 > now + self.skew_ms) {
-            return Err(refused("it was issued in the future"));
+            return Err(refused("the token was issued in the future"));
         }
         if now - self.skew_ms >= ends * 1000.0 {
-            return Err(refused("it has expired"));
+            return Err(refused("the token has expired"));
         }
         if issued.is_some_and(|issued| ends <= issued) {
-            return Err(refused("it ends before it begins"));
+            return Err(refused("the token's exp claim is not after its iat claim"));
         }
         let has = match claims.get(&self.scope_claim) {
             None => Vec::new(),
             Some(Value::Array(scopes)) => scopes.iter().filter_map(Value::as_str).map(str::trim).collect(),
-            // Not split: so says Kafka.
+            // As in Kafka, a string is not split into scopes.
             Some(Value::String(scope)) => vec![scope.trim()],
-            Some(_) => return Err(refused("its scope is neither text nor a list")),
+            Some(_) => return Err(refused("the token's scope is not a string or a list")),
         };
         if self.scope.iter().any(|scope| !has.contains(&scope.as_str())) {
             let scope = Some(format!("[{}]", self.scope.join(", ")));
-            return Err(BearerRefusal { why: "it lacks a scope".to_owned(), scope });
+            return Err(BearerRefusal { why: "the token lacks a required scope".to_owned(), scope });
         }
         Ok(Bearer { name: name.to_owned(), ends: TimestampMs((ends * 1000.0).round() as i64) })
     }
 }
 
-/// The object in a part of a token.
+/// Decodes one part of a token as a JSON object.
 fn object(part: &str) -> Result<Map<String, Value>, BearerRefusal> {
     let bytes = if part.contains(['+', '/']) { None } else { base64_decode(&part.replace('-', "+").replace('_', "/")) };
-    let bytes = bytes.ok_or_else(|| BearerRefusal::new("a part of it is no base64"))?;
-    serde_json::from_slice(&bytes).map_err(|_| BearerRefusal::new("a part of it is no JSON object"))
+    let bytes = bytes.ok_or_else(|| BearerRefusal::new("the token's header or payload is not valid base64url"))?;
+    serde_json::from_slice(&bytes).map_err(|_| BearerRefusal::new("the token's header or payload is not a JSON object"))
 }
 
 #[cfg(test)]
@@ -161,7 +165,7 @@ mod tests {
     }
 
     #[test]
-    fn a_token_stands_for_its_subject_until_it_ends() {
+    fn token_authenticates_its_subject_until_it_expires() {
         let good = judge("", r#"{"sub":"ä?>alice","exp":12.5,"iat":9}"#).unwrap();
         assert_eq!(good, Bearer { name: "ä?>alice".to_owned(), ends: TimestampMs(12_500) });
         let own = judge("unsecuredValidatorPrincipalClaimName=who", r#"{"sub":"a","who":"b","exp":11}"#);
@@ -172,19 +176,19 @@ mod tests {
     }
 
     #[test]
-    fn what_is_wrong_with_a_token_is_for_the_log() {
+    fn rejection_reason_is_logged_but_not_sent_to_the_client() {
         for (claims, why) in [
-            (r#"{"exp":11}"#, "it has no sub"),
-            (r#"{"sub":" ","exp":11}"#, "it has no sub"),
-            (r#"{"sub":5,"exp":11}"#, "it has no sub"),
-            (r#"{"sub":"a"}"#, "it has no exp"),
-            (r#"{"sub":"a","exp":"11"}"#, "exp is no number"),
-            (r#"{"sub":"a","exp":10}"#, "it has expired"),
-            (r#"{"sub":"a","exp":12,"iat":11}"#, "it was issued in the future"),
-            (r#"{"sub":"a","exp":11,"iat":{}}"#, "iat is no number"),
-            (r#"{"sub":"a","exp":11,"scope":1}"#, "its scope is neither text nor a list"),
-            ("[1]", "a part of it is no JSON object"),
-            ("", "a part of it is no JSON object"),
+            (r#"{"exp":11}"#, "the token has no sub claim"),
+            (r#"{"sub":" ","exp":11}"#, "the token has no sub claim"),
+            (r#"{"sub":5,"exp":11}"#, "the token has no sub claim"),
+            (r#"{"sub":"a"}"#, "the token has no exp claim"),
+            (r#"{"sub":"a","exp":"11"}"#, "the token's exp claim is not a number"),
+            (r#"{"sub":"a","exp":10}"#, "the token has expired"),
+            (r#"{"sub":"a","exp":12,"iat":11}"#, "the token was issued in the future"),
+            (r#"{"sub":"a","exp":11,"iat":{}}"#, "the token's iat claim is not a number"),
+            (r#"{"sub":"a","exp":11,"scope":1}"#, "the token's scope is not a string or a list"),
+            ("[1]", "the token's header or payload is not a JSON object"),
+            ("", "the token's header or payload is not a JSON object"),
         ] {
             let refusal = judge("", claims).unwrap_err();
             assert_eq!((refusal.why.as_str(), refusal.to_json().as_str()), (why, r#"{"status":"invalid_token"}"#));
@@ -205,7 +209,7 @@ mod tests {
     }
 
     #[test]
-    fn a_scope_that_lacks_is_named() {
+    fn reports_the_missing_scope() {
         let wanted = "unsecuredValidatorRequiredScope=\"read write\"";
         assert!(judge(wanted, r#"{"sub":"a","exp":11,"scope":["write","read"]}"#).is_ok());
         let refusal = judge(wanted, r#"{"sub":"a","exp":11,"scope":"read write"}"#).unwrap_err();

@@ -1,4 +1,4 @@
-//! Passwords that come as they are, from who has no SASL to prove them with: users of HTTP.
+//! Verification of plaintext passwords from HTTP clients, which cannot use SASL.
 
 use std::collections::HashMap;
 
@@ -9,17 +9,18 @@ use crate::runtime::broker::Broker;
 use logbus_credentials::ScramCredential;
 use logbus_model::{ScramMechanism, Uuid};
 
-/// Right passwords that are remembered.
+/// Maximum number of cached verified passwords.
 const MOST: usize = 1024;
 
-/// The digest that tells two secrets apart without telling where they differ.
+/// The digest used to compare secrets without revealing where they differ.
 const DIGEST: ScramMechanism = ScramMechanism::Sha256;
 
-/// Checks passwords, and remembers the right ones: SCRAM makes each check cost milliseconds, and HTTP has one a request.
+/// Verifies passwords and caches the correct ones. A SCRAM check takes milliseconds, and HTTP needs one for every
+/// request.
 pub struct Passwords {
-    /// Of this process alone.
+    /// A random HMAC key, private to this process.
     key: Vec<u8>,
-    /// Digests of right passwords, by what the metadata keep of them: with another password that changes.
+    /// Digests of verified passwords, keyed by the SCRAM stored key, which changes when the password does.
     right: Mutex<HashMap<Vec<u8>, Vec<u8>>>,
 }
 
@@ -31,7 +32,7 @@ impl Default for Passwords {
 }
 
 impl Passwords {
-    /// Whether this was the user's password before, and still is. Costs next to nothing.
+    /// Returns whether this password was verified earlier and is still current. This is very cheap.
     pub fn are_known(&self, broker: &Broker, rules: &Rules, user: &str, password: &str) -> bool {
         let digest = self.digest(password.as_bytes());
         scram(rules).any(|mechanism| {
@@ -40,14 +41,14 @@ impl Passwords {
         })
     }
 
-    /// Finds out whether this is the user's password, by any mechanism of a listener that has passwords. Who is not there costs
-    /// the same time.
+    /// Verifies a password against each password-based mechanism of a listener. An unknown user takes as long as a
+    /// known one.
     ///
     /// # Errors
-    /// What is wrong, for the log.
+    /// The reason for the failure, for the log.
     pub fn check(&self, broker: &Broker, rules: &Rules, user: &str, password: &str) -> Result<(), &'static str> {
         if user.is_empty() || user.contains('\0') || password.contains('\0') {
-            return Err("no user has such a name or password");
+            return Err("the username is empty, or the username or password contains a NUL character");
         }
         for mechanism in &rules.mechanisms {
             if let Way::Plain(users) = &mechanism.way
@@ -72,7 +73,7 @@ impl Passwords {
                 return Ok(());
             }
         }
-        Err(if is_known { "the password is wrong" } else { "there is no such user, or the password is wrong" })
+        Err(if is_known { "wrong password" } else { "unknown user or wrong password" })
     }
 
     fn digest(&self, secret: &[u8]) -> Vec<u8> {
@@ -87,7 +88,7 @@ fn scram(rules: &Rules) -> impl Iterator<Item = ScramMechanism> {
     })
 }
 
-/// The credential of a user, if there is one, and before it any of the mechanism: one that is made up looks like that.
+/// Returns any credential of the mechanism, as a template for decoys, and the user's credential if it exists.
 fn credential(
     broker: &Broker,
     mechanism: ScramMechanism,
@@ -95,7 +96,7 @@ fn credential(
 ) -> (Option<ScramCredential>, Option<ScramCredential>) {
     let image = broker.metadata.image();
     let (mut like, mut found) = (None, None);
-    // All of them, so that the time does not tell who is there.
+    // Scan all credentials, so that timing does not reveal which users exist.
     for record in image.scram_credentials().filter(|record| record.mechanism == mechanism.code()) {
         like = like.or(Some(record));
         if record.name == user {

@@ -1,4 +1,4 @@
-//! How clients log in at a listener, from its settings.
+//! The SASL configuration of a listener.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -11,47 +11,47 @@ use logbus_credentials::jaas::{self, LoginModule};
 use logbus_credentials::oauth::TokenChecker;
 use logbus_model::ScramMechanism;
 
-/// The default of `sasl.server.max.receive.size`.
+/// Kafka's default for `sasl.server.max.receive.size`.
 const KAFKAS_MOST: i64 = 524_288;
-/// What a message of a login may have where nobody chose another bound: a connection makes the broker keep no more before
-/// somebody is in.
+/// Maximum size of a SASL message, unless configured otherwise. It limits the memory that an unauthenticated connection
+/// can use.
 const MOST_BYTES: usize = 64 * 1024;
 
-/// The logins of a listener.
+/// The SASL settings of a listener.
 pub struct Rules {
-    /// What is on, in the order of `sasl.enabled.mechanisms`.
+    /// The enabled mechanisms, in the order of `sasl.enabled.mechanisms`.
     pub mechanisms: Vec<Mechanism>,
     /// `sasl.server.max.receive.size`.
     pub most_bytes: usize,
-    /// `connection.failed.authentication.delay.ms`: guessing is to take time.
+    /// `connection.failed.authentication.delay.ms`, which slows down password guessing.
     pub refusal_delay: Duration,
 }
 
-/// A mechanism that is on.
+/// An enabled SASL mechanism.
 pub struct Mechanism {
-    /// Its name in SASL.
+    /// The SASL mechanism name.
     pub name: &'static str,
-    /// How it finds out who somebody is.
+    /// The source of credentials.
     pub way: Way,
-    /// `connections.max.reauth.ms`: after this, a client has to log in again (KIP-368).
+    /// `connections.max.reauth.ms`: the time after which a client must re-authenticate (KIP-368).
     pub longest_session_ms: Option<i64>,
 }
 
-/// How a mechanism finds out who somebody is.
+/// The source that a mechanism verifies credentials against.
 pub enum Way {
-    /// By the passwords in the settings.
+    /// Passwords in the JAAS config.
     Plain(PlainUsers),
-    /// By the credentials in the metadata.
+    /// SCRAM credentials in the cluster metadata.
     Scram(ScramMechanism),
-    /// By tokens.
+    /// OAUTHBEARER tokens.
     Bearer(BearerRules),
 }
 
 impl Rules {
-    /// Those of a listener; `checker` holds the keys of its identity provider, where it has one.
+    /// Reads the SASL settings of a listener. `checker` has the keys of its identity provider, if it has one.
     ///
     /// # Errors
-    /// What is wrong with its settings, in words.
+    /// Returns a message that describes the invalid setting.
     pub fn of(config: &BrokerConfig, listener: &str, checker: Option<&Arc<TokenChecker>>) -> Result<Rules, String> {
         let number = |name: &str| config.of_listener(listener, name).and_then(|text| text.trim().parse::<i64>().ok());
         let names = config.of_listener(listener, "sasl.enabled.mechanisms").unwrap_or_default();
@@ -60,9 +60,11 @@ impl Rules {
             .map(|name| mechanism(config, listener, name, checker).map_err(|why| format!("listener {listener}: {why}")))
             .collect::<Result<_, _>>()?;
         if mechanisms.is_empty() {
-            return Err(format!("listener {listener}: sasl.enabled.mechanisms is empty, so that nobody could log in"));
+            return Err(format!(
+                "listener {listener}: sasl.enabled.mechanisms is empty, so no client could authenticate"
+            ));
         }
-        // Kafka's default leaves room for what Kerberos sends, which nobody does here.
+        // Kafka's default is sized for Kerberos, which is not supported here.
         let chosen = number("sasl.server.max.receive.size").filter(|most| *most != KAFKAS_MOST);
         let delay = number("connection.failed.authentication.delay.ms").and_then(|delay| u64::try_from(delay).ok());
         Ok(Rules {
@@ -77,13 +79,13 @@ impl Rules {
         self.mechanisms.iter().any(|mechanism| matches!(mechanism.way, Way::Bearer(BearerRules::Unsecured(_))))
     }
 
-    /// A mechanism by its name.
+    /// Returns the enabled mechanism with this name.
     pub fn mechanism(&self, name: &str) -> Option<&Mechanism> {
         self.mechanisms.iter().find(|mechanism| mechanism.name == name)
     }
 }
 
-/// The class that checks tokens by the keys of their provider, by its new and its old name.
+/// The current and former names of the handler class that verifies tokens with the provider's keys.
 const BY_KEYS: &[&str] = &[
     "org.apache.kafka.common.security.oauthbearer.OAuthBearerValidatorCallbackHandler",
     "org.apache.kafka.common.security.oauthbearer.secured.OAuthBearerValidatorCallbackHandler",
@@ -100,15 +102,17 @@ fn mechanism(
     let handler = of("sasl.server.callback.handler.class").map(str::trim).filter(|class| !class.is_empty());
     let (name, way) = match name {
         "GSSAPI" => {
-            return Err("sasl.enabled.mechanisms has GSSAPI, which needs Kerberos and is not supported: name some of \
-                        PLAIN, SCRAM-SHA-256, SCRAM-SHA-512, OAUTHBEARER"
-                .to_owned());
+            return Err(
+                "sasl.enabled.mechanisms includes GSSAPI, which needs Kerberos and is not supported: use PLAIN, \
+                 SCRAM-SHA-256, SCRAM-SHA-512 or OAUTHBEARER"
+                    .to_owned(),
+            );
         }
         "OAUTHBEARER" => ("OAUTHBEARER", Way::Bearer(bearer(config, listener, handler, checker)?)),
         _ if handler.is_some() => {
             let class = handler.unwrap_or_default();
             return Err(format!(
-                "{prefix}.sasl.server.callback.handler.class={class} is a Java class, and not supported"
+                "{prefix}.sasl.server.callback.handler.class={class} is a Java class, which is not supported"
             ));
         }
         "PLAIN" => ("PLAIN", Way::Plain(plain_users(config, listener)?)),
@@ -116,7 +120,8 @@ fn mechanism(
             Some(mechanism) => (mechanism.name(), Way::Scram(mechanism)),
             None => {
                 return Err(format!(
-                    "sasl.enabled.mechanisms has {name}, which is none of PLAIN, SCRAM-SHA-256, SCRAM-SHA-512, OAUTHBEARER"
+                    "sasl.enabled.mechanisms includes the unknown mechanism {name}: use PLAIN, SCRAM-SHA-256, \
+                     SCRAM-SHA-512 or OAUTHBEARER"
                 ));
             }
         },
@@ -137,10 +142,11 @@ fn plain_users(config: &BrokerConfig, listener: &str) -> Result<PlainUsers, Stri
     }
     let options = modules.iter().flat_map(|module| &module.options);
     let users = options.filter_map(|(name, password)| Some((name.strip_prefix("user_")?, password.as_str())));
-    PlainUsers::new(users).ok_or_else(|| "the system gives no random bytes, which logins need".to_owned())
+    PlainUsers::new(users)
+        .ok_or_else(|| "cannot get random bytes from the operating system, which authentication requires".to_owned())
 }
 
-/// How tokens are judged: the one place where that is chosen.
+/// Chooses how a listener validates tokens. This is the only place that makes that choice.
 fn bearer(
     config: &BrokerConfig,
     listener: &str,
@@ -148,18 +154,19 @@ fn bearer(
     checker: Option<&Arc<TokenChecker>>,
 ) -> Result<BearerRules, String> {
     match handler {
-        Some(class) if !BY_KEYS.contains(&class) => {
-            Err(format!("oauthbearer.sasl.server.callback.handler.class={class} is a Java class, and not supported"))
-        }
+        Some(class) if !BY_KEYS.contains(&class) => Err(format!(
+            "oauthbearer.sasl.server.callback.handler.class={class} is a Java class, which is not supported"
+        )),
         // A listener that has keys keeps verifying, whatever is changed dynamically.
         _ if checker.is_some() || verifies_signatures(config, listener) => checker
             .map(|checker| BearerRules::Signed(Arc::clone(checker)))
-            .ok_or_else(|| "OAUTHBEARER by the keys of an identity provider takes a restart to turn on".to_owned()),
+            .ok_or_else(|| "enabling OAUTHBEARER signature verification requires a restart".to_owned()),
         _ => {
             let modules = modules(config, listener, "OAUTHBEARER", "OAuthBearerLoginModule")?;
             let module = modules.first().ok_or_else(|| {
                 format!(
-                    "OAUTHBEARER takes tokens that nobody signed, which is for trials: to have that, set \
+                    "OAUTHBEARER has no JWKS endpoint: set sasl.oauthbearer.jwks.endpoint.url or, to accept unsigned \
+                     tokens for testing only, set \
                      {}=org.apache.kafka.common.security.oauthbearer.OAuthBearerLoginModule required;",
                     setting_of(listener, "OAUTHBEARER")
                 )
@@ -181,10 +188,11 @@ fn verifies_signatures(config: &BrokerConfig, listener: &str) -> bool {
         || setting("sasl.server.callback.handler.class").is_some_and(|class| BY_KEYS.contains(&class))
 }
 
-/// What checks the tokens of a listener by the keys of their provider, which are fetched now; `None` where nobody asks for that.
+/// Fetches the identity provider's keys and returns the listener's token validator, or `None` if it does not verify
+/// signatures.
 ///
 /// # Errors
-/// What is wrong with its settings, or that the provider gives no keys.
+/// Fails if the config is invalid or the keys cannot be fetched.
 pub async fn token_checker(config: &BrokerConfig, listener: &str) -> Result<Option<Arc<TokenChecker>>, String> {
     let mechanisms = config.of_listener(listener, "sasl.enabled.mechanisms").unwrap_or_default();
     if !mechanisms.split(',').any(|name| name.trim() == "OAUTHBEARER") || !verifies_signatures(config, listener) {
@@ -201,16 +209,16 @@ fn setting_of(listener: &str, mechanism: &str) -> String {
     format!("listener.name.{listener}.{mechanism}.sasl.jaas.config").to_ascii_lowercase()
 }
 
-/// The login modules of a mechanism (`JaasContext.loadServerContext`): the one of its setting, or else those of that class in
-/// the file that `KAFKA_OPTS` names.
+/// Returns the login modules of a mechanism (`JaasContext.loadServerContext`): the one in its `sasl.jaas.config`, or
+/// else those of `class` in the JAAS file that `KAFKA_OPTS` names.
 fn modules(config: &BrokerConfig, listener: &str, mechanism: &str, class: &str) -> Result<Vec<LoginModule>, String> {
     let setting = setting_of(listener, mechanism);
     if let Some(text) = config.raw(&setting) {
-        let modules = jaas::parse_setting(text).map_err(|why| format!("{setting} cannot be read: {why}"))?;
+        let modules = jaas::parse_setting(text).map_err(|why| format!("cannot parse {setting}: {why}"))?;
         return match &modules[..] {
             [module] if module.simple_name() == class => Ok(modules),
-            [module] => Err(format!("{setting} names {}, where {class} is expected", module.class)),
-            _ => Err(format!("{setting} has {} login modules, where one is expected", modules.len())),
+            [module] => Err(format!("{setting} has login module {}, expected {class}", module.class)),
+            _ => Err(format!("{setting} has {} login modules, expected exactly one", modules.len())),
         };
     }
     let Some(file) = JaasFile::load()? else { return Ok(Vec::new()) };
@@ -231,7 +239,7 @@ mod tests {
     }
 
     #[test]
-    fn a_listener_has_the_mechanisms_of_its_settings() {
+    fn listener_enables_its_configured_mechanisms() {
         let own = "listener.name.sasl_plaintext.sasl.enabled.mechanisms=PLAIN, SCRAM-SHA-512";
         let found = rules(&["sasl.enabled.mechanisms=GSSAPI", own, PLAIN]).unwrap();
         assert_eq!(found.mechanisms.iter().map(|m| m.name).collect::<Vec<_>>(), ["PLAIN", "SCRAM-SHA-512"]);
@@ -247,7 +255,7 @@ mod tests {
     }
 
     #[test]
-    fn the_longest_session_is_that_of_the_mechanism_or_of_the_listener() {
+    fn max_reauth_ms_of_the_mechanism_overrides_that_of_the_listener() {
         let on = "sasl.enabled.mechanisms=PLAIN,SCRAM-SHA-256";
         let own = "listener.name.sasl_plaintext.plain.connections.max.reauth.ms=5";
         let found = rules(&[on, PLAIN, own, "connections.max.reauth.ms=7"]).unwrap();
@@ -256,20 +264,20 @@ mod tests {
     }
 
     #[test]
-    fn what_cannot_be_served_is_said_in_a_sentence() {
+    fn unsupported_configs_fail_with_a_clear_message() {
         let jaas = "listener.name.sasl_plaintext.plain.sasl.jaas.config";
         for (lines, said) in [
             (vec![], "GSSAPI, which needs Kerberos"),
             (vec!["sasl.enabled.mechanisms=PLAIN"], "PLAIN has no users: set listener.name.sasl_plaintext.plain.sasl"),
-            (vec!["sasl.enabled.mechanisms=CRAM-MD5"], "has CRAM-MD5, which is none of PLAIN"),
-            (vec!["sasl.enabled.mechanisms=OAUTHBEARER"], "takes tokens that nobody signed"),
+            (vec!["sasl.enabled.mechanisms=CRAM-MD5"], "includes the unknown mechanism CRAM-MD5"),
+            (vec!["sasl.enabled.mechanisms=OAUTHBEARER"], "to accept unsigned tokens for testing only"),
             (
                 vec!["sasl.enabled.mechanisms=PLAIN", &format!("{jaas}=a.Other required user_a=secret;")],
-                "names a.Other, where PlainLoginModule is expected",
+                "has login module a.Other, expected PlainLoginModule",
             ),
             (
                 vec!["sasl.enabled.mechanisms=PLAIN", &format!("{jaas}=a.PlainLoginModule required user_a=\"secret;")],
-                "sasl.jaas.config cannot be read: a quote is not closed",
+                "cannot parse listener.name.sasl_plaintext.plain.sasl.jaas.config: ",
             ),
             (
                 vec![
@@ -298,7 +306,7 @@ mod tests {
                 format!("{prefix}sasl.server.callback.handler.class={} ", BY_KEYS[0]),
             ] {
                 let error = rules(&[unsigned[0], unsigned[1], &setting]).err().unwrap();
-                assert!(error.contains("by the keys of an identity provider"), "{setting}: {error}");
+                assert!(error.contains("signature verification requires a restart"), "{setting}: {error}");
             }
         }
     }

@@ -1,4 +1,4 @@
-//! What became of logins: counts by listener, and a line in the log for those that failed.
+//! Authentication counters for each listener, and logging of failed authentications.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -11,27 +11,27 @@ use tokio::time::Instant;
 
 use crate::runtime::ration::Ration;
 
-/// Lines that failed logins may take of the log in one period: whoever guesses passwords must not fill it.
+/// Maximum number of failed authentications logged per period, so that password guessing cannot flood the log.
 const LINES: u32 = 20;
-/// The period.
+/// The period of the log rate limit.
 const PERIOD: Duration = Duration::from_secs(10);
 
-/// What became of a login.
+/// The result of an authentication.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Outcome {
-    /// Somebody is in.
+    /// Authentication succeeded.
     In,
-    /// Somebody is in who was before (KIP-368).
+    /// Re-authentication succeeded (KIP-368).
     Renewed,
-    /// Somebody was refused.
+    /// Authentication failed.
     Refused,
-    /// A connection was refused that somebody was in on.
+    /// Re-authentication failed.
     RefusedAgain,
-    /// A connection went on when its session was over.
+    /// A connection was used after its session expired.
     Expired,
 }
 
-/// What became of the logins at a listener since the start. The names are those of Kafka's metrics.
+/// Authentication counters of a listener since startup. They correspond to Kafka's metrics.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct LoginCounts {
     /// `successful-authentication-total`.
@@ -46,22 +46,22 @@ pub struct LoginCounts {
     pub expired: u64,
 }
 
-/// A login that failed, without anything secret.
+/// The details of a failed authentication, without secrets.
 #[derive(Clone, Debug)]
 pub struct Refused<'a> {
-    /// Where the client is.
+    /// The client's address.
     pub peer: SocketAddr,
-    /// Where it came in.
+    /// The listener that the client connected to.
     pub listener: &'a Arc<str>,
-    /// How it tried.
+    /// The mechanism that the client used.
     pub mechanism: &'a str,
-    /// The user that it wanted to be, if there is one.
+    /// The user that the client claimed to be, if that user exists.
     pub user: Option<&'a str>,
-    /// What was wrong.
+    /// The reason for the failure.
     pub why: &'a str,
 }
 
-/// Counts, and what the log may still take.
+/// Authentication counters, and the rate limiter for logging failures.
 #[derive(Debug)]
 pub struct Tally {
     counts: Mutex<BTreeMap<Arc<str>, LoginCounts>>,
@@ -75,7 +75,7 @@ impl Default for Tally {
 }
 
 impl Tally {
-    /// Counts a login.
+    /// Counts an authentication result.
     pub fn count(&self, listener: &Arc<str>, outcome: Outcome) {
         let mut counts = self.counts.lock();
         let of = counts.entry(Arc::clone(listener)).or_default();
@@ -88,15 +88,15 @@ impl Tally {
         } += 1;
     }
 
-    /// Writes of a login that failed, if the log may take it.
+    /// Logs a failed authentication, subject to the rate limit.
     pub fn log(&self, refused: &Refused<'_>) {
         let Some(left_out) = self.lines.lock().take(Instant::now()) else { return };
         let Refused { peer, listener, mechanism, user, why } = refused;
         let left_out = LeftOut(left_out);
-        tracing::warn!(%peer, %listener, mechanism, user, "login refused: {why}{left_out}");
+        tracing::warn!(%peer, %listener, mechanism, user, "authentication failed: {why}{left_out}");
     }
 
-    /// The counts by listener.
+    /// Returns the counters by listener.
     pub fn counts(&self) -> Vec<(Arc<str>, LoginCounts)> {
         self.counts.lock().iter().map(|(listener, counts)| (Arc::clone(listener), *counts)).collect()
     }
@@ -108,7 +108,7 @@ impl fmt::Display for LeftOut {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self.0 {
             0 => Ok(()),
-            count => write!(f, " ({count} more were refused since the last line)"),
+            count => write!(f, " ({count} more failed since the previous message)"),
         }
     }
 }
@@ -118,7 +118,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn logins_are_counted_by_listener() {
+    fn authentications_are_counted_by_listener() {
         let (tally, listener) = (Tally::default(), Arc::from("SASL_SSL"));
         for outcome in [Outcome::In, Outcome::Refused, Outcome::Refused, Outcome::Renewed, Outcome::Expired] {
             tally.count(&listener, outcome);

@@ -1,11 +1,11 @@
-//! What a listener speaks TLS with by its settings, and whether it could with others.
+//! The TLS config of listeners, and validation of changes to it.
 
 use super::Peers;
 use logbus_config::{BrokerConfig, Listener, SecurityProtocol};
 use logbus_credentials::{LISTENER_SETTINGS, ListenerTls};
 use logbus_model::Properties;
 
-/// The settings of a listener's TLS.
+/// Returns the TLS config of a listener.
 pub fn settings_of(listener: &Listener, config: &BrokerConfig) -> Properties {
     let mut settings = Properties::new();
     settings.set("security.protocol", listener.protocol.name());
@@ -15,18 +15,19 @@ pub fn settings_of(listener: &Listener, config: &BrokerConfig) -> Properties {
         }
     }
     if listener.protocol == SecurityProtocol::SaslSsl {
-        // Clients log in there. They are asked for certificates, too, only by a setting of this very listener (KIP-684).
+        // Clients authenticate with SASL here. Only a listener-specific setting also requires client certificates
+        // (KIP-684).
         let own = format!("listener.name.{}.ssl.client.auth", listener.name.to_ascii_lowercase());
         settings.set("ssl.client.auth", config.raw(&own).unwrap_or("none"));
     }
     settings
 }
 
-/// Reads the stores of a listener anew, to take the place of what it has. While clients come (`is_open`), the certificate keeps
-/// its names.
+/// Reloads the keystore and truststore of a listener, and returns its new TLS state. While the listener accepts clients
+/// (`is_open`), the certificate's DN and SANs may change only if the config allows it.
 ///
 /// # Errors
-/// Why they cannot be used, in words.
+/// Returns a message that explains why the stores cannot be used.
 pub fn renewed(
     listener: &str,
     settings: &Properties,
@@ -42,10 +43,10 @@ pub fn renewed(
 }
 
 impl Peers {
-    /// Checks that the listeners of this node could speak TLS with other settings than they have (`SslFactory`). Reads files.
+    /// Validates a change of TLS config for this node's listeners (`SslFactory`). Reads files.
     ///
     /// # Errors
-    /// Which listener could not, and why.
+    /// Returns a message that names the listener and the problem.
     pub fn check_listeners(&self, now: &BrokerConfig, then: &BrokerConfig) -> Result<(), String> {
         for (name, tls) in self.shown.get().into_iter().flatten() {
             let Some(listener) = then.listeners().iter().find(|listener| listener.name == *name) else { continue };

@@ -1,5 +1,6 @@
-//! How this node's own connections to others are secured: as the listener at the other end asks for, by this node's settings
-//! of the same listener. A process is one node, so that whoever connects finds it here, and it is made once.
+//! Security of this node's outgoing connections to other nodes. It must match the remote listener, and is taken from
+//! this node's config of the same listener. A process runs one node, so the settings are built once and stored
+//! globally.
 
 use std::fmt;
 
@@ -11,7 +12,7 @@ use logbus_client::{Properties, Security};
 use logbus_config::{BrokerConfig, Role, Scope, SecurityProtocol, table};
 use logbus_credentials::ListenerTls;
 
-/// Whom a connection leads to.
+/// The kind of node that a connection goes to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Toward {
     /// Other brokers, at the listener that `inter.broker.listener.name` or `security.inter.broker.protocol` names.
@@ -20,7 +21,7 @@ pub enum Toward {
     Controllers,
 }
 
-/// How connections are made: to which listener, and how they are secured.
+/// The remote listener and the security settings of outgoing connections.
 #[derive(Clone, Debug)]
 struct Way {
     listener: String,
@@ -31,7 +32,7 @@ static TO_BROKERS: RwLock<Option<Way>> = RwLock::new(None);
 static TO_CONTROLLERS: RwLock<Option<Way>> = RwLock::new(None);
 
 impl Toward {
-    /// Those that a node with these roles connects to.
+    /// Returns the kinds of node that a node with these roles connects to.
     pub fn all(config: &BrokerConfig) -> impl Iterator<Item = Toward> {
         config.has_role(Role::Broker).then_some(Toward::Brokers).into_iter().chain([Toward::Controllers])
     }
@@ -43,17 +44,18 @@ impl Toward {
         }
     }
 
-    /// How connections are secured: not at all before the node has said otherwise. Copies follow when certificates change.
+    /// Returns the security settings for connections, which are plaintext until [`PeerKind::secure`] is called. Clones
+    /// pick up reloaded certificates.
     pub fn security(self) -> Security {
         self.place().read().as_ref().map(|way| way.security.clone()).unwrap_or_default()
     }
 
-    /// The name of the listener that connections go to, of several that a node may have.
+    /// Returns the name of the remote listener that connections go to.
     pub fn end(self) -> String {
         self.place().read().as_ref().map(|way| way.listener.clone()).unwrap_or_default()
     }
 
-    /// The listener at the other end.
+    /// Returns the name of the remote listener according to `config`.
     pub fn listener(self, config: &BrokerConfig) -> String {
         match self {
             Toward::Brokers => config.inter_broker_listener_name(),
@@ -63,7 +65,7 @@ impl Toward {
         }
     }
 
-    /// The settings of a client of that listener.
+    /// Returns the client config for that listener.
     pub fn properties(self, config: &BrokerConfig) -> Properties {
         let listener = self.listener(config);
         let protocol = protocol_of(config, &listener);
@@ -77,7 +79,7 @@ impl Toward {
         for name in table::all(Scope::Broker).map(|setting| setting.name) {
             let value = match name {
                 _ if name.starts_with("ssl.") => config.of_listener(&listener, name),
-                // Logins are each mechanism's own: `listener.name.internal.plain.sasl.jaas.config`.
+                // JAAS config is per mechanism, as in `listener.name.internal.plain.sasl.jaas.config`.
                 _ if name.starts_with("sasl.") => {
                     let own = format!("{}.{name}", mechanism.to_ascii_lowercase());
                     let shared = || config.of_listener(&listener, name).filter(|_| name != "sasl.jaas.config");
@@ -93,24 +95,25 @@ impl Toward {
         properties
     }
 
-    /// Makes the way to others as the settings have it. `own` is the TLS of this node's own listener of that name: a node
-    /// that would not believe itself would not believe the others.
+    /// Sets up outgoing connections from the config. `own` is the TLS state of this node's listener of the same name,
+    /// used as a check: a node that does not trust its own certificate would not trust those of other nodes either.
     ///
     /// # Errors
-    /// What cannot be used, in a sentence that names the listener.
+    /// Returns a message that names the listener and the problem.
     pub fn secure(self, config: &BrokerConfig, own: Option<&ListenerTls>) -> Result<(), String> {
         let listener = self.listener(config);
         let properties = self.properties(config);
-        let wrong = |why: &dyn fmt::Display| format!("listener {listener}, as {self} are to be reached by it: {why}");
+        let wrong = |why: &dyn fmt::Display| format!("listener {listener}, used for connections to {self}: {why}");
         let security = Security::from_properties(&properties).or_else(|error| {
             let Some(protocol) = without_login(&properties) else { return Err(wrong(&error)) };
-            // A lone node needs no login; and one that others refuse says so again and again.
+            // This is not fatal. A standalone node needs no credentials, and a node that others reject logs that
+            // repeatedly.
             let mut properties = properties.clone();
             properties.set("security.protocol", protocol);
             let security = Security::from_properties(&properties).map_err(|error| wrong(&error))?;
             let mechanism = properties.get("sasl.mechanism").unwrap_or_default().to_ascii_lowercase();
             let setting = format!("listener.name.{}.{mechanism}.sasl.jaas.config", listener.to_ascii_lowercase());
-            warn!(%listener, %setting, "this node cannot log in where it connects to other {self}: {error}");
+            warn!(%listener, %setting, "this node cannot authenticate to other {self}: {error}");
             Ok(security)
         })?;
         if let (Some(_), Some(own)) = (&security.tls, own) {
@@ -120,10 +123,10 @@ impl Toward {
         Ok(())
     }
 
-    /// Takes the stores as they are now, for the connections to come.
+    /// Reloads the keystore and truststore for new connections.
     ///
     /// # Errors
-    /// As [`Toward::secure`]; what was in force stays so.
+    /// See [`PeerKind::secure`]. The previous stores stay in effect.
     pub fn renew(self, properties: &Properties) -> Result<(), String> {
         match self.security().tls {
             Some(tls) => tls.renew(properties).map_err(|error| error.to_string()),
@@ -141,7 +144,7 @@ impl fmt::Display for Toward {
     }
 }
 
-/// What is left of a protocol with a login.
+/// Returns the equivalent of a SASL security protocol without SASL.
 fn without_login(properties: &Properties) -> Option<&'static str> {
     match properties.get("security.protocol") {
         Some("SASL_SSL") => Some("SSL"),
@@ -150,24 +153,27 @@ fn without_login(properties: &Properties) -> Option<&'static str> {
     }
 }
 
-/// Shakes hands with this node's own listener, in memory (`SslFactory.SslEngineValidator`).
+/// Performs an in-memory TLS handshake with this node's own listener (`SslFactory.SslEngineValidator`).
 fn rehearse(properties: &Properties, own: &ListenerTls) -> Result<(), String> {
     let mut anywhere = properties.clone();
     anywhere.set("ssl.endpoint.identification.algorithm", "");
     let tls = Tls::from_properties(&anywhere).map_err(|error| error.to_string())?;
     tls.rehearse(&own.config).map_err(|failure| {
-        format!("a client with its ssl.truststore and ssl.keystore settings cannot connect to it: {failure}")
+        format!(
+            "a client with the listener's own ssl.truststore and ssl.keystore settings cannot connect to it: \
+             {failure}"
+        )
     })
 }
 
-/// What a listener speaks, be it this node's or not.
+/// Returns the security protocol of a listener, which need not belong to this node.
 fn protocol_of(config: &BrokerConfig, listener: &str) -> SecurityProtocol {
     let map = config.raw("listener.security.protocol.map").unwrap_or_default();
     let of = |entry: &str| {
         let (name, protocol) = entry.trim().rsplit_once(':')?;
         name.trim().eq_ignore_ascii_case(listener).then(|| SecurityProtocol::from_name(protocol.trim()))?
     };
-    // Without the map a listener has the name of its protocol, and those of controllers speak plaintext.
+    // Without the map, a listener's name is its protocol, and controller listeners use PLAINTEXT.
     let named = || SecurityProtocol::from_name(listener).filter(|_| map.is_empty());
     map.split(',').find_map(of).or_else(named).unwrap_or(SecurityProtocol::Plaintext)
 }
@@ -183,7 +189,7 @@ mod tests {
     }
 
     #[test]
-    fn each_way_has_the_settings_of_the_listener_at_its_end() {
+    fn outgoing_connections_use_the_config_of_the_remote_listener() {
         let lines = "listeners=IN://127.0.0.1:1\ninter.broker.listener.name=IN\n\
                      listener.security.protocol.map=IN:SASL_SSL,ctl:SSL\nssl.truststore.location=/all\n\
                      listener.name.in.ssl.truststore.location=/in\nsasl.mechanism.inter.broker.protocol=PLAIN\n\
@@ -201,10 +207,10 @@ mod tests {
     }
 
     #[test]
-    fn without_a_map_controllers_speak_plaintext_and_other_listeners_what_they_are_called() {
+    fn without_a_protocol_map_the_listener_name_is_the_protocol_and_controllers_use_plaintext() {
         let lines = "listeners=SSL://127.0.0.1:1\nsecurity.inter.broker.protocol=SSL\n";
         assert_eq!(client(Toward::Brokers, lines).get("security.protocol"), Some("SSL"));
         assert_eq!(client(Toward::Controllers, lines).get("security.protocol"), Some("PLAINTEXT"));
-        assert_eq!(Toward::Brokers.security().protocol(), "PLAINTEXT", "nothing was secured yet");
+        assert_eq!(Toward::Brokers.security().protocol(), "PLAINTEXT", "security is not set up yet");
     }
 }

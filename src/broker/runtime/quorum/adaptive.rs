@@ -1,4 +1,4 @@
-//! A controller with or without a vote: it votes while the log names it among the voters, and follows otherwise.
+//! A controller's role in the quorum: a voter while the log lists it in the voter set, and an observer otherwise.
 
 use std::future::Future;
 use std::pin::Pin;
@@ -22,13 +22,13 @@ use logbus_log::LogError;
 use logbus_model::{BrokerId, LeaderEpoch, Offset};
 use logbus_state::metadata::{MetadataImage, MetadataUpdate};
 
-/// How long a part that was begun on a leader's word may wait to be named by the log.
+/// How long a node that became a voter at the leader's request waits for its log to list it in the voter set.
 const SUMMONS: Duration = Duration::from_secs(10);
 
 type Part = Arc<dyn Quorum>;
 type Publisher = Arc<dyn Fn(MetadataUpdate) + Send + Sync>;
 
-/// This node's part in the quorum, whichever it is now.
+/// A quorum member that switches between the voter and observer roles.
 pub struct AdaptiveQuorum {
     part: Arc<ArcSwap<Part>>,
     leadership: watch::Receiver<Leadership>,
@@ -43,7 +43,7 @@ impl std::fmt::Debug for AdaptiveQuorum {
     }
 }
 
-/// What it takes to begin a part.
+/// The inputs needed to start either role.
 struct Parts {
     settings: QuorumSettings,
     bootstrap: Vec<String>,
@@ -51,7 +51,7 @@ struct Parts {
 }
 
 impl Parts {
-    /// Begins to vote if the log names this node, or a leader counts on it; else to follow.
+    /// Starts as a voter if the log lists this node or a leader treats it as a voter, and as an observer otherwise.
     async fn begin(&self, entry: Entry) -> Result<(Part, MetadataImage), QuorumError> {
         let publish = Arc::clone(&self.publish);
         match enter(&self.settings, move |update| publish(update), entry).await {
@@ -59,7 +59,7 @@ impl Parts {
             Err(QuorumError::NotAVoter { .. } | QuorumError::NoVoters(_)) => {
                 let publish = Arc::clone(&self.publish);
                 let (observer, image) = observe(&self.settings, self.bootstrap.clone(), move |update| publish(update))?;
-                tracing::info!("this controller has no vote: it follows the metadata log");
+                tracing::info!("this controller is not a voter; following the metadata log as an observer");
                 Ok((observer, image))
             }
             Err(other) => Err(other),
@@ -67,11 +67,11 @@ impl Parts {
     }
 }
 
-/// Starts a controller's part in the quorum. `publish` gets every step in order: first the one to the newest snapshot's
-/// image (which is also returned), before this function does.
+/// Starts a controller as a voter or an observer. `publish` receives every metadata update in order. The first one
+/// loads the latest snapshot and is published before this function returns, with that image.
 ///
 /// # Errors
-/// [`QuorumError`] when the directory cannot be used, or nobody is named who could be asked.
+/// [`QuorumError`] if the directory is unusable, or no voter or bootstrap server is known.
 pub async fn take_part(
     settings: &QuorumSettings,
     bootstrap: Vec<String>,
@@ -87,7 +87,7 @@ pub async fn take_part(
     Ok((Arc::new(AdaptiveQuorum { part, leadership, voters, failure, task: Mutex::new(Some(task)) }), image))
 }
 
-/// Passes on what the present part tells, and changes to the other when the voters do.
+/// Forwards the state of the current role, and switches roles when the voter set changes.
 async fn keep(
     parts: Parts,
     part: Arc<ArcSwap<Part>>,
@@ -101,14 +101,14 @@ async fn keep(
         let (mut leadership, mut voters, mut summoned) = (current.leadership(), current.voters(), current.summoned());
         let mut failed = current.failed();
         let patience = Instant::now() + SUMMONS;
-        // A part that was begun on a leader's word is as good as named, for a while.
+        // A voter started at the leader's request counts as listed until the timeout.
         let mut was_named = false;
         let entry = loop {
             let now = *leadership.borrow_and_update();
             tell.send_if_modified(|before| std::mem::replace(before, now) != now);
             let known = voters.borrow_and_update().clone();
             let named = known.as_deref().map(|voters| has_vote(voters, &parts.settings));
-            // A part that has just begun does not know them yet.
+            // A role that has just started does not know the voter set yet.
             if known.is_some() {
                 tell_voters.send_if_modified(|before| std::mem::replace(before, known.clone()) != known);
             }
@@ -132,9 +132,12 @@ async fn keep(
                 }
             }
         };
-        tracing::info!(votes = !votes, "the voters of the metadata quorum have changed");
+        tracing::info!(
+            votes = !votes,
+            "the voter set of the metadata quorum changed; switching between voter and observer"
+        );
         if votes {
-            // Those who are left must hear of the change from this node before it goes.
+            // The remaining voters must receive the change from this node before it stops.
             tokio::time::sleep(Duration::from_millis(parts.settings.election_timeout_ms)).await;
         }
         current.hand_over().await;
@@ -143,7 +146,9 @@ async fn keep(
         match parts.begin(entry).await {
             Ok((next, _)) => part.store(Arc::new(next)),
             Err(e) => {
-                fail.send_replace(Some(format!("cannot change its part in the metadata quorum: {e}")));
+                fail.send_replace(Some(format!(
+                    "cannot switch between voter and observer in the metadata quorum: {e}"
+                )));
                 return;
             }
         }
@@ -216,7 +221,7 @@ impl Quorum for AdaptiveQuorum {
         Box::pin(async move {
             match failure.wait_for(Option::is_some).await {
                 Ok(reason) => reason.clone().unwrap_or_default(),
-                Err(_) => "its part in the metadata quorum has ended".to_owned(),
+                Err(_) => "the metadata quorum task has stopped".to_owned(),
             }
         })
     }

@@ -1,4 +1,4 @@
-//! Entries of the quorum as batches of the log, and back.
+//! Conversion between Raft entries and record batches.
 
 use std::io;
 use std::ops::Range;
@@ -18,14 +18,14 @@ use logbus_wire::records::control::{LeaderChangeMessage, Voter as ChangeVoter};
 use logbus_wire::records::voters::{Endpoint, KRaftVersionFeature, Voter as VoterRecord, VotersRecord};
 use logbus_wire::schema::Message as _;
 
-/// A batch is closed once it has this many bytes; Kafka's own limit is 8 MiB.
+/// Size at which a batch is closed. Kafka's own limit is 8 MiB.
 const BATCH_BYTES: usize = 1 << 20;
 const MAX_DECOMPRESSED: usize = 64 << 20;
 
-/// A voters record of `membership`.
+/// Encodes `membership` as a voters record.
 pub(super) fn voters_record(membership: &Membership) -> io::Result<Bytes> {
     if membership.get_joint_config().len() > 1 || membership.learner_ids().next().is_some() {
-        // Kafka's record knows one set of voters. A change of voters must go one voter at a time, without a joint step.
+        // Kafka's record holds a single voter set, so voters must change one at a time, without a joint configuration.
         return Err(io::Error::other("a voters record cannot hold a joint configuration or learners"));
     }
     let voters = voters_of(membership).into_iter().map(|voter| VoterRecord {
@@ -41,7 +41,7 @@ pub(super) fn voters_record(membership: &Membership) -> io::Result<Bytes> {
     Ok(VotersRecord { version: 0, voters: voters.collect() }.to_bytes(0))
 }
 
-/// The membership that a voters record names.
+/// Decodes a voters record.
 pub(super) fn read_voters(value: &[u8]) -> Result<Membership, String> {
     let record = VotersRecord::read(&mut Reader::new(Bytes::copy_from_slice(value)), 0)
         .map_err(|e| format!("voters record: {e}"))?;
@@ -61,7 +61,7 @@ pub(super) fn read_voters(value: &[u8]) -> Result<Membership, String> {
     Ok(membership_of(&voters))
 }
 
-// Kafka reads this record as version 0 whatever it says (`ControlRecordUtils`), so directory ids stay out.
+// Kafka always reads this record as version 0 (`ControlRecordUtils`), so directory ids are omitted.
 fn leader_change(leader: i32, membership: &Membership) -> Bytes {
     let voters: Vec<ChangeVoter> = voters_of(membership)
         .into_iter()
@@ -79,8 +79,8 @@ fn failed(e: BatchError) -> io::Error {
     io::Error::other(e.to_string())
 }
 
-/// What the entries of a batch have in common. Apache Kafka takes no records of two times from one (`RecordsIterator`), and
-/// does not start on a log that has them.
+/// The attributes that all entries of a batch share. Apache Kafka rejects a batch whose records have different
+/// timestamps (`RecordsIterator`), and does not start on a log that contains one.
 #[derive(Clone, Copy, PartialEq, Eq)]
 struct Kind {
     epoch: LeaderEpoch,
@@ -88,7 +88,8 @@ struct Kind {
     timestamp: TimestampMs,
 }
 
-/// Batches that hold `entries`: a new one where the epoch or the time changes, between control records and others, and by size.
+/// Encodes `entries` as batches. A new batch starts when the epoch or timestamp changes, between control and data
+/// records, and at the size limit.
 pub(super) fn to_batches(
     entries: &[Entry],
     leader: i32,
@@ -134,7 +135,8 @@ pub(super) fn to_batches(
     Ok(batches)
 }
 
-/// The entries of one batch, from `from` on. Control records that say nothing to the engine are blank entries.
+/// Decodes the entries of one batch, starting at offset `from`. Control records that the Raft engine does not use
+/// become blank entries.
 pub(super) fn from_batch(header: &BatchHeader, raw: &[u8], from: Offset, out: &mut Vec<Entry>) -> Result<(), String> {
     let mut scratch = Vec::new();
     let records = RecordsIter::of(header, raw, &mut scratch, MAX_DECOMPRESSED).map_err(|e| e.to_string())?;
@@ -162,8 +164,8 @@ pub(super) fn from_batch(header: &BatchHeader, raw: &[u8], from: Offset, out: &m
     Ok(())
 }
 
-/// What `raw` holds from `from` on. Each voter has batches of its own, so that one may begin before the offset at which a
-/// follower goes on.
+/// Returns the batches in `raw` starting at offset `from`. Each voter batches records differently, so a batch may start
+/// before the follower's fetch offset.
 pub(super) fn starting_at(raw: &Bytes, from: Offset) -> Result<Bytes, BatchError> {
     let whole = batches(raw).map_while(Result::ok).take_while(|(header, _)| header.next_offset() <= from);
     let rest = raw.slice(whole.map(|(_, batch)| batch.len()).sum::<usize>()..);
@@ -177,7 +179,7 @@ pub(super) fn starting_at(raw: &Bytes, from: Offset) -> Result<Bytes, BatchError
 /// Builds a batch of only the records of `raw` that are in `offsets`.
 pub(super) fn rebuild_batch(raw: &[u8], offsets: Range<Offset>) -> Result<Vec<u8>, BatchError> {
     let from = offsets.start;
-    // The new batch gets a checksum of its own, which would cover up what is wrong with this one.
+    // The new batch gets its own checksum, which would hide any corruption in the original.
     let header = validate_crc(raw)?;
     let mut batch = BatchBuilder::new(BuilderOptions {
         base_offset: from,
@@ -211,7 +213,7 @@ mod tests {
     }
 
     #[test]
-    fn entries_survive_the_log_with_offsets_epochs_and_kinds() {
+    fn entries_round_trip_with_offsets_epochs_and_types() {
         let members = membership_of(&[voter(1), voter(2)]);
         let normal = |n: u8, is_kraft_version| {
             EntryPayload::Normal(Value { timestamp: 1_000 + i64::from(n), bytes: vec![n; 10], is_kraft_version })
@@ -232,7 +234,7 @@ mod tests {
             let records = RecordsIter::of(&header, batch, &mut scratch, MAX_DECOMPRESSED).unwrap();
             assert!(
                 records.map(Result::unwrap).all(|record| record.timestamp == header.base_timestamp),
-                "for Apache Kafka"
+                "Apache Kafka requires one timestamp per batch"
             );
         }
         assert_eq!(batches.len(), 7);
@@ -257,7 +259,7 @@ mod tests {
     }
 
     #[test]
-    fn a_damaged_batch_is_not_made_sound_by_being_cut() {
+    fn splitting_a_corrupt_batch_fails() {
         let value = |n: u8| EntryPayload::Normal(Value { timestamp: 1, bytes: vec![n; 10], is_kraft_version: false });
         let entries = [entry(1, 0, value(1)), entry(1, 1, value(2))];
         let mut raw = to_batches(&entries, 1, &Membership::default(), TimestampMs(9)).unwrap().concat();
@@ -267,7 +269,7 @@ mod tests {
     }
 
     #[test]
-    fn a_configuration_that_kafka_cannot_write_down_is_refused() {
+    fn rejects_a_joint_configuration() {
         let joint = Membership::new_with_defaults(vec![[1].into(), [1, 2].into()], []);
         assert!(voters_record(&joint).is_err());
     }

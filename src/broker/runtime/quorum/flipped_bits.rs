@@ -1,5 +1,5 @@
-//! One bit of one file of the metadata log is another one: the voter has all that it had, or does not start and says why.
-//! A voter that starts with less than it had acknowledged would let a quorum forget it.
+//! Flips one bit in one file of the metadata log. The voter must either keep all its entries or refuse to start with a
+//! clear error. A voter that starts without entries that it acknowledged could make the quorum lose them.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -31,7 +31,7 @@ fn settings(dir: &Path) -> QuorumSettings {
     }
 }
 
-/// What a voter has: its entries and its vote.
+/// Opens the log and returns the voter's entries and vote.
 async fn open_and_read(dir: &Path) -> Result<(Vec<Entry>, Option<Vote>), String> {
     let voter = Voter { id: BrokerId(1), directory_id: Uuid(1_000), endpoints: Vec::new() };
     let (mut store, closer) =
@@ -44,7 +44,7 @@ async fn open_and_read(dir: &Path) -> Result<(Vec<Entry>, Option<Vote>), String>
 }
 
 #[tokio::test]
-async fn a_flipped_bit_costs_a_voter_no_entry_that_is_followed_by_others() {
+async fn a_flipped_bit_loses_no_entries_before_the_last_batch() {
     const LAST_COMMAND: usize = 5;
     let home = tempfile::tempdir().unwrap();
     let dir = home.path().join(METADATA_DIR);
@@ -107,13 +107,13 @@ async fn a_flipped_bit_costs_a_voter_no_entry_that_is_followed_by_others() {
                     (read.log_id.index, &read.payload) == (wrote.log_id.index, &wrote.payload)
                 };
                 let other = entries.iter().zip(&written).find(|pair| !same(*pair));
-                assert!(other.is_none(), "{what}: other entries than were written: {other:?}");
-                // No checksum covers a term: at most one batch has another than it was written with.
+                assert!(other.is_none(), "{what}: entries differ from those written: {other:?}");
+                // The term is not covered by a checksum, so at most one batch may have a changed term.
                 let other = |(read, wrote): &(&Entry, &Entry)| read.log_id != wrote.log_id;
                 let others = entries.iter().zip(&written).filter(other).count();
-                assert!(others <= LAST_COMMAND, "{what}: {others} entries of other terms");
+                assert!(others <= LAST_COMMAND, "{what}: {others} entries have a different term");
                 assert!(entries.len() + LAST_COMMAND >= written.len(), "{what}: only {} entries", entries.len());
-                // A vote has no checksum; one for a later term is harmless, one for an earlier term is found out.
+                // The vote has no checksum. A later term is harmless, and an earlier term is detected.
                 assert!(name == "quorum-state" || found == vote, "{what}: {found:?}");
                 let term = |vote: Option<Vote>| vote.map(|vote| vote.leader_id.term);
                 assert!(term(found) >= term(vote), "{what}: {found:?}");

@@ -1,4 +1,4 @@
-//! Who leads, as the engine's metrics tell it; and leaving the lead in good order.
+//! Tracking of quorum leadership from the Raft engine's metrics, and leadership transfer on shutdown.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -15,13 +15,13 @@ use super::machine::StateMachine;
 use super::types::Types;
 use logbus_model::{BrokerId, LeaderEpoch};
 
-/// How long a leader that stops waits for another to take over.
+/// How long a leader that is shutting down waits for another voter to take over.
 const HAND_OVER: Duration = Duration::from_secs(2);
-/// A look at a silence comes a little after it is long enough.
+/// Margin added to the leader timeout, so that the check runs after it has expired.
 const LATER: Duration = Duration::from_millis(5);
 
-/// When a follower last heard of its leader. The engine goes by its votes alone: it names a leader that is long gone for
-/// as long as no majority can elect another.
+/// The time of a follower's last contact with the leader. The Raft engine tracks only votes, so it keeps reporting a
+/// dead leader for as long as no majority can elect a new one.
 #[derive(Debug)]
 pub(super) struct Heard {
     patience: Duration,
@@ -30,12 +30,12 @@ pub(super) struct Heard {
 }
 
 impl Heard {
-    /// A leader that is silent for longer than `patience` is none.
+    /// Creates a tracker that considers the leader lost after `timeout` without contact.
     pub(super) fn new(patience: Duration) -> Arc<Heard> {
         Arc::new(Heard { patience, last: Mutex::default(), back: Notify::new() })
     }
 
-    /// Something came from the leader.
+    /// Records contact with the leader.
     pub(super) fn note(&self) {
         let before = self.last.lock().replace(Instant::now());
         if before.is_none_or(|at| at.elapsed() > self.patience) {
@@ -43,14 +43,15 @@ impl Heard {
         }
     }
 
-    /// For how long the leader will still be one if nothing more comes.
+    /// Returns the time left until the leader is considered lost.
     fn left(&self) -> Option<Duration> {
         self.patience.checked_sub((*self.last.lock())?.elapsed())
     }
 }
 
-/// Tells every change of the leadership until the engine stops. A leader that was not heard by a majority for `patience`
-/// is none: it could commit nothing, and others may have another one already. Nor is one that a follower does not hear.
+/// Publishes every change of leadership until the Raft engine stops. A leader without acknowledgements from a majority
+/// for `timeout` no longer counts as leader: it cannot commit, and the other voters may have elected a new one.
+/// Likewise, a follower reports no leader once it has lost contact.
 pub(super) async fn watch_leadership(
     raft: Raft<Types, StateMachine>,
     tell: watch::Sender<Leadership>,
@@ -70,12 +71,12 @@ pub(super) async fn watch_leadership(
             }
             (now, alone)
         };
-        // A lone voter that leads has nobody to send heartbeats to, and nobody who could take over: ten ticks a second
-        // would only keep an idle machine awake.
+        // A sole voter that leads has no followers to send heartbeats to, and no voter that could take over. Ten ticks
+        // a second would only keep an idle machine awake.
         raft.runtime_config().tick(!(now.active && alone));
         let leads = now.active || judge.is_suspended();
         tell.send_if_modified(|before| std::mem::replace(before, now) != now);
-        // That nobody was heard changes no metric by itself.
+        // Loss of contact does not change any metric, so it needs a timer.
         let look_again = match heard.left() {
             _ if leads && !alone => patience / 4,
             Some(left) if !leads => left + LATER,
@@ -89,10 +90,10 @@ pub(super) async fn watch_leadership(
     }
 }
 
-/// What was told before bears on what is told now.
+/// Derives leadership from the Raft metrics and from earlier observations.
 #[derive(Debug, Default)]
 struct Judge {
-    /// The vote under which this node led and then heard nobody.
+    /// The vote under which this node was leader when it lost contact with the majority.
     suspended: Option<VoteOf<Types>>,
 }
 
@@ -103,7 +104,8 @@ impl Judge {
 
     fn judge(&mut self, m: &RaftMetrics<Types>, silent: bool) -> Leadership {
         let leads = m.running_state.is_ok() && m.state == ServerState::Leader;
-        // What this node applied in its own term covers everything from before: the blank entry came after it.
+        // Applying an entry of the current term implies that all earlier entries are applied, because the blank entry
+        // follows them.
         let settled = m.last_applied.as_ref().is_some_and(|id| id.leader_id.term == m.current_term);
         if !leads || self.suspended.as_ref().is_some_and(|vote| *vote != m.vote) {
             self.suspended = None;
@@ -111,7 +113,8 @@ impl Judge {
         if leads && settled && silent {
             self.suspended = Some(m.vote);
         }
-        // Back from silence in the same term: what was proposed before must be settled, for the image to hold it.
+        // After regaining contact in the same term, wait until earlier proposals are applied, so that the image
+        // contains them.
         let all_applied = m.last_applied.as_ref().map(|id| id.index) == m.last_log_index;
         if !silent && all_applied {
             self.suspended = None;
@@ -125,7 +128,8 @@ impl Judge {
     }
 }
 
-/// Makes the voter that has come furthest lead, if this one does, and waits until it does.
+/// If this node is the leader, transfers leadership to the most up-to-date voter and waits for the transfer to
+/// complete.
 pub(super) async fn hand_over(raft: &Raft<Types, StateMachine>) {
     let mut metrics = raft.metrics();
     let target = {
@@ -133,7 +137,7 @@ pub(super) async fn hand_over(raft: &Raft<Types, StateMachine>) {
         if m.state != ServerState::Leader {
             return;
         }
-        // One that does not answer cannot take over.
+        // An unresponsive voter cannot take over.
         let heard_of = |id: &i32| m.heartbeat.as_ref()?.get(id).cloned().flatten();
         let is_there = |id: &i32| heard_of(id).is_some_and(|at| at.elapsed() < HAND_OVER);
         let others = m.membership_config.membership().voter_ids().filter(|id| *id != m.id);
@@ -150,7 +154,7 @@ pub(super) async fn hand_over(raft: &Raft<Types, StateMachine>) {
         {
             let m = metrics.borrow_and_update();
             if m.state != ServerState::Leader && m.current_leader.is_some() {
-                tracing::info!(leader = target, "handed the lead of the metadata quorum over");
+                tracing::info!(leader = target, "transferred leadership of the metadata quorum");
                 return;
             }
         }
@@ -158,7 +162,7 @@ pub(super) async fn hand_over(raft: &Raft<Types, StateMachine>) {
             Ok(Ok(())) => {}
             Ok(Err(_)) => return,
             Err(_) => {
-                tracing::warn!("nobody took over the lead of the metadata quorum in time");
+                tracing::warn!("timed out transferring leadership of the metadata quorum");
                 return;
             }
         }

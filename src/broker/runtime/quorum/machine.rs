@@ -1,4 +1,4 @@
-//! Committed entries become images; images become snapshots.
+//! The Raft state machine, which applies committed entries to metadata images and writes images as snapshots.
 
 use std::io;
 use std::path::PathBuf;
@@ -34,21 +34,21 @@ use logbus_wire::records::control::KRaftVersionRecord;
 use logbus_wire::records::metadata::MetadataRecord;
 use logbus_wire::schema::Message as _;
 
-/// A snapshot on its way: a complete checkpoint file.
+/// The data of a Raft snapshot: a complete checkpoint file.
 #[derive(Clone, Debug)]
 pub struct CheckpointFile {
     pub(super) path: PathBuf,
 }
 
-/// Where images go: called with every step, in order, from the engine's task.
+/// Callback for every metadata update. It is called in order, from the Raft engine's task.
 pub(super) type Publish = Box<dyn Fn(MetadataUpdate) + Send + Sync>;
 
-/// What others may know of the state machine: record bytes applied since the last snapshot, for the task that asks for
-/// the next, and the transaction that a new leader finds open.
+/// State that the state machine shares with other tasks: the record bytes applied since the last snapshot, which
+/// trigger the next one, and any open transaction that a new leader must abort.
 #[derive(Debug)]
 pub(super) struct Backlog {
     bytes: AtomicU64,
-    /// Where the applied log ends inside a transaction, -1 outside.
+    /// The last applied offset while a transaction is open, otherwise -1.
     open_at: AtomicI64,
     /// While the latest snapshot must be replaced: the offset that the new one must include.
     replace_snapshot: watch::Sender<Option<Offset>>,
@@ -87,9 +87,9 @@ pub(super) struct StateMachine {
     dir: PathBuf,
     publish: Publish,
     backlog: Arc<Backlog>,
-    /// The voters that files name.
+    /// The static voter set from the config.
     static_voters: Membership,
-    /// The voters by a checkpoint, once read.
+    /// The cached voter set of a checkpoint.
     snapshot_voters: Option<(PathBuf, StoredMembership)>,
     pub(super) snapshot_check: SnapshotCheck,
 }
@@ -133,7 +133,7 @@ pub(super) fn load(path: &std::path::Path, name: Option<CheckpointName>) -> Resu
     Ok(Loaded { image, membership, timestamp, check })
 }
 
-/// The voters that a checkpoint names.
+/// Returns the voter set stored in a checkpoint.
 pub(super) fn voters_in(path: &std::path::Path) -> Result<Membership, QuorumError> {
     let mut members = Membership::default();
     read_checkpoint::<QuorumError>(path, |record| {
@@ -150,7 +150,7 @@ fn position_id(position: LogPosition) -> Option<LogId> {
 }
 
 impl StateMachine {
-    /// Starts from the newest snapshot, or from nothing.
+    /// Starts from the latest snapshot, or from an empty image.
     pub(super) fn open(settings: &QuorumSettings, publish: Publish) -> Result<StateMachine, QuorumError> {
         let dir = settings.metadata_dir.join(METADATA_DIR);
         let newest = checkpoints_in(&dir)?.pop();
@@ -175,7 +175,7 @@ impl StateMachine {
         Ok(StateMachine {
             loader,
             applied,
-            // With the snapshot's own id: the record that named the voters may be long gone.
+            // Use the snapshot's log id, because the voters record may have been deleted long ago.
             membership: StoredMembership::new(applied, membership),
             last_timestamp: loaded.timestamp,
             dir,
@@ -245,7 +245,8 @@ impl RaftStateMachine<Types> for StateMachine {
             }
             self.applied = Some(id);
             match responder {
-                // The command is heard of with its last record: the others need not be kept waiting, nor kept.
+                // The proposer waits only for the command's last record, so respond to the earlier ones now instead of
+                // keeping them.
                 Some(responder) if self.loader.in_transaction() => responder.send(()),
                 responder => waiting.extend(responder),
             }
@@ -254,7 +255,7 @@ impl RaftStateMachine<Types> for StateMachine {
         if !self.loader.in_transaction() && self.snapshot_check.needs_replacing(self.loader.stable()) {
             self.backlog.replace_snapshot.send_replace(Some(self.loader.stable().offset()));
         }
-        // Publish first: whoever hears that its records are committed finds them in the image.
+        // Publish first, so that a proposer finds its committed records in the image.
         if let Some(update) = self.loader.publish() {
             (self.publish)(update);
         }
@@ -328,12 +329,12 @@ impl RaftStateMachine<Types> for StateMachine {
     }
 }
 
-/// How long a snapshot waits between two looks for room on the disk.
+/// Interval between attempts to write a snapshot while the disk is full.
 const ROOM_PAUSE: std::time::Duration = std::time::Duration::from_secs(5);
 
 type SnapshotHandle = openraft::type_config::alias::SnapshotOf<Types, CheckpointFile>;
 
-/// Writes one image down.
+/// Writes one image as a snapshot.
 pub(super) struct SnapshotBuilder {
     image: MetadataImage,
     backlog: Arc<Backlog>,
@@ -348,7 +349,7 @@ impl RaftSnapshotBuilder<Types> for SnapshotBuilder {
     async fn build_snapshot(&mut self) -> Result<SnapshotHandle, io::Error> {
         let position = self.image.position();
         let Some(id) = position_id(position) else {
-            return Err(io::Error::other("there is nothing to take a snapshot of yet"));
+            return Err(io::Error::other("cannot write a snapshot of an empty metadata log"));
         };
         let voters = self.membership.membership();
         let path = loop {
@@ -356,7 +357,7 @@ impl RaftSnapshotBuilder<Types> for SnapshotBuilder {
                 (self.image.clone(), self.dir.clone(), self.timestamp, voters.clone());
             let written = tokio::task::spawn_blocking(move || write(&image, &dir, timestamp, &voters)).await;
             match written.map_err(io::Error::other)? {
-                // The engine ends when a snapshot fails, and the node with it. A full disk passes.
+                // A failed snapshot stops the Raft engine and with it the node. A full disk is temporary, so retry.
                 Err(fault) if fault.is_full() => {
                     remove_parts(&self.dir).map_err(io::Error::other)?;
                     tokio::time::sleep(ROOM_PAUSE).await;
@@ -371,7 +372,7 @@ impl RaftSnapshotBuilder<Types> for SnapshotBuilder {
     }
 }
 
-/// Writes an image down as a checkpoint.
+/// Writes an image as a checkpoint file.
 pub(super) fn write(
     image: &MetadataImage,
     dir: &std::path::Path,
@@ -382,7 +383,7 @@ pub(super) fn write(
     let name = CheckpointName { end: position.offset.next(), epoch: position.epoch };
     let now = TimestampMs::now();
     let mut writer = CheckpointWriter::create(&dir.join(name.file_name()), position.epoch, timestamp, now)?;
-    // Kafka takes these two records for a dynamic quorum, and then ignores controller.quorum.voters.
+    // Kafka treats these two records as a dynamic quorum, and then ignores controller.quorum.voters.
     if kraft_version_of(voters) > 0 {
         let version = KRaftVersionRecord { version: 0, k_raft_version: 1 };
         let voters =

@@ -1,4 +1,4 @@
-//! Talking to the other voters, over their controller listeners.
+//! Requests to the other voters, sent to their controller listeners.
 
 use std::collections::BTreeMap;
 use std::fs::File;
@@ -25,23 +25,24 @@ use super::types::{Member, Membership, Types, Vote, Voter, voters_of};
 use crate::runtime::peers::security::Toward;
 use logbus_client::{ClientConfig, Connection};
 
-/// A voter that is down is asked again this much later: it must hear of its leader before its own election timer ends.
+/// Backoff before retrying an unreachable voter. When it comes back, it must hear from the leader before its election
+/// timer expires.
 const RETRY_AFTER: Duration = Duration::from_millis(100);
-/// Bytes of a snapshot in one message.
+/// Size of a snapshot chunk.
 const PIECE_BYTES: usize = 1 << 20;
-/// How long one piece of a snapshot may take: the receiver syncs the last one to disk.
+/// Timeout for one snapshot chunk. The receiver syncs the last one to disk.
 const PIECE_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// The longest wait for a follower that answers heartbeats to sync an append.
+/// Maximum wait for an append to be synced by a follower that still responds to heartbeats.
 const APPEND_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// Makes the ways to other voters.
+/// The factory of clients for the other voters.
 #[derive(Clone)]
 pub(super) struct Peers {
     pub(super) cluster_id: Arc<str>,
     pub(super) config: Arc<ClientConfig>,
     pub(super) addresses: Arc<Addresses>,
-    /// When each voter last answered a heartbeat.
+    /// The time of each voter's last heartbeat response.
     pub(super) last_heartbeats: Arc<Mutex<BTreeMap<i32, Instant>>>,
 }
 
@@ -58,13 +59,13 @@ impl Peers {
         let answer = connection.exchange_raw(PEER_API_KEY, PEER_API_VERSION, &body, self.config.connect_timeout).await;
         match PeerAnswer::read(answer.map_err(|e| e.to_string())?).map_err(|e| e.to_string())? {
             PeerAnswer::Refused(reason) if reason != NOT_A_VOTER => {
-                Err(format!("{address} is another node ({reason})"))
+                Err(format!("{address} is a different node ({reason})"))
             }
             _ => Ok(()),
         }
     }
 
-    /// Resolves once `target` has not answered a heartbeat for an election timeout.
+    /// Resolves once `target` has not responded to a heartbeat for an election timeout.
     async fn unresponsive(&self, target: i32) {
         let mut since = Instant::now();
         loop {
@@ -77,13 +78,13 @@ impl Peers {
     }
 }
 
-/// Where voters are, and with which disk. A way to one that has moved meanwhile leads to the new place from its next
-/// connection on.
+/// The endpoints and directory ids of the voters. If a voter's endpoint changes, its client uses the new one for the
+/// next connection.
 #[derive(Debug, Default)]
 pub(super) struct Addresses(Mutex<BTreeMap<i32, Voter>>);
 
 impl Addresses {
-    /// Takes over where a membership says that its voters are.
+    /// Replaces the endpoints with those of a membership.
     pub(super) fn learn(&self, membership: &Membership) {
         let found = voters_of(membership).into_iter().map(|voter| (voter.id.get(), voter)).collect();
         *self.0.lock() = found;
@@ -102,21 +103,21 @@ impl RaftNetworkFactory<Types> for Peers {
     }
 }
 
-/// The way to one voter. Its connection is made when it is first needed, and anew after a failure.
+/// The client for one voter. It connects on first use, and reconnects after a failure.
 pub(super) struct Peer {
     peers: Peers,
     target: i32,
-    /// As it was when this way was made.
+    /// The voter as of this client's creation.
     voter: Voter,
     connection: Option<Connection>,
     is_for_heartbeats: bool,
 }
 
-/// Why a voter did not answer.
+/// The reason that a request to a voter failed.
 enum Silence {
-    /// There is no connection to be had.
+    /// No connection could be established.
     Unreachable(String),
-    /// The connection failed, or was too slow.
+    /// The connection failed or timed out.
     Network(String),
 }
 
@@ -139,7 +140,7 @@ impl From<Silence> for StreamingError<Types> {
 }
 
 impl Peer {
-    /// What is known of the voter now.
+    /// Calls `inspect` with the voter's current endpoints and directory id.
     fn known<T>(&self, tell: impl FnOnce(&Voter) -> T) -> T {
         let voters = self.peers.addresses.0.lock();
         tell(voters.get(&self.target).unwrap_or(&self.voter))
@@ -157,7 +158,7 @@ impl Peer {
         let opening = Connection::open(&address, &self.peers.config);
         let connection = tokio::time::timeout(within, opening)
             .await
-            .map_err(|_| Silence::Unreachable(format!("voter {} at {address}: no connection in time", self.target)))?
+            .map_err(|_| Silence::Unreachable(format!("timed out connecting to voter {} at {address}", self.target)))?
             .map_err(|e| Silence::Unreachable(format!("voter {}: {e}", self.target)))?;
         self.connection = Some(connection.clone());
         Ok(connection)
@@ -178,8 +179,10 @@ impl Peer {
             self.connection = None;
         }
         match answer? {
-            // Asking at once again would change nothing.
-            PeerAnswer::Refused(why) => Err(Silence::Unreachable(format!("voter {target} refused: {why}"))),
+            // An immediate retry would be rejected too.
+            PeerAnswer::Refused(why) => {
+                Err(Silence::Unreachable(format!("voter {target} rejected the request: {why}")))
+            }
             answer => Ok(answer),
         }
     }
@@ -193,11 +196,11 @@ impl Peer {
             () = peers.unresponsive(target) => {}
         }
         self.connection = None;
-        Err(Silence::Network(format!("voter {target} does not respond")))
+        Err(Silence::Network(format!("voter {target} is not responding")))
     }
 
     fn strange(&self, answer: &PeerAnswer) -> Silence {
-        Silence::Network(format!("voter {} gave a strange answer: {answer:?}", self.target))
+        Silence::Network(format!("voter {} sent an unexpected response: {answer:?}", self.target))
     }
 
     async fn send_snapshot(&mut self, vote: Vote, snapshot: Outgoing) -> Result<Vote, StreamingError<Types>> {
@@ -215,7 +218,7 @@ impl Peer {
     }
 }
 
-/// A snapshot's file on its way out.
+/// A snapshot file that is being sent.
 struct Outgoing {
     file: File,
     size: u64,
@@ -282,7 +285,7 @@ impl RaftNetworkV2<Types> for Peer {
         _: RPCOption,
     ) -> Result<SnapshotResponse<Types>, StreamingError<Types>> {
         let failed = |e: &dyn std::fmt::Display| StreamingError::from(Silence::Network(e.to_string()));
-        let last = snapshot.meta.last_log_id.ok_or_else(|| failed(&"a snapshot of nothing"))?;
+        let last = snapshot.meta.last_log_id.ok_or_else(|| failed(&"the snapshot has no last log id"))?;
         let file = File::open(&snapshot.snapshot.path).map_err(|e| failed(&e))?;
         let size = file.metadata().map_err(|e| failed(&e))?.len();
         let sending = std::pin::pin!(self.send_snapshot(vote, Outgoing { file, size, last }));
@@ -300,7 +303,7 @@ impl RaftNetworkV2<Types> for Peer {
         match self.ask(&PeerRequest::TransferLeader(request), option.soft_ttl()).await? {
             PeerAnswer::TransferLeader(true) => Ok(Ok(())),
             PeerAnswer::TransferLeader(false) => {
-                Err(Silence::Network(format!("voter {} will not lead yet", self.target)).into())
+                Err(Silence::Network(format!("voter {} is not ready to become leader", self.target)).into())
             }
             other => Err(self.strange(&other).into()),
         }

@@ -1,7 +1,7 @@
-//! A node without a vote: it follows the metadata log by Fetch and FetchSnapshot, as KRaft's observers do (KIP-595,
-//! KIP-630), keeps its own copy of it, and applies what is committed.
+//! An observer of the metadata quorum. Like a KRaft observer, it replicates the metadata log with Fetch and
+//! FetchSnapshot (KIP-595, KIP-630), keeps a local copy, and applies the committed records.
 //!
-//! `copy` is the log, the snapshots and the image on this node's disk; `follow` is the talk with the leader.
+//! `local_log` has the log, snapshots and image on this node's disk. `follow` sends the requests to the leader.
 
 mod copy;
 mod follow;
@@ -28,7 +28,7 @@ use logbus_log::LogError;
 use logbus_model::{BrokerId, ErrorCode, LeaderEpoch, Offset, Uuid};
 use logbus_state::metadata::{MetadataImage, MetadataUpdate};
 
-/// A quorum that this node follows.
+/// A quorum that this node follows as an observer.
 #[derive(Debug)]
 pub struct ObserverQuorum {
     known: watch::Receiver<Known>,
@@ -44,12 +44,12 @@ pub struct ObserverQuorum {
     task: Mutex<Option<JoinHandle<()>>>,
 }
 
-/// Starts to follow the quorum; `bootstrap` are controllers to ask first (`controller.quorum.bootstrap.servers`), beside
-/// the static voters. `publish` gets every step in order: first the one to the newest snapshot's image (which is also
-/// returned), before this function does.
+/// Starts following the quorum as an observer. `bootstrap` lists the controllers to contact
+/// (`controller.quorum.bootstrap.servers`) in addition to the static voters. `publish` receives every metadata update
+/// in order. The first one loads the latest snapshot and is published before this function returns, with that image.
 ///
 /// # Errors
-/// [`QuorumError`] when the directory cannot be used, or nobody is named who could be asked.
+/// [`QuorumError`] if the directory is unusable, or no voter or bootstrap server is known.
 pub fn observe(
     settings: &QuorumSettings,
     bootstrap: Vec<String>,
@@ -103,7 +103,8 @@ impl Quorum for ObserverQuorum {
     }
 
     fn change_voters(&self, _: VoterChange) -> Pin<Box<dyn Future<Output = Result<(), VoterRefusal>> + Send + '_>> {
-        let refusal = VoterRefusal::new(ErrorCode::NotController, "This node does not lead the metadata quorum.");
+        let refusal =
+            VoterRefusal::new(ErrorCode::NotController, "This node is not the leader of the metadata quorum.");
         Box::pin(std::future::ready(Err(refusal)))
     }
 
@@ -114,13 +115,13 @@ impl Quorum for ObserverQuorum {
     }
 
     fn leader_endpoint(&self, _: &str) -> Option<(BrokerId, String)> {
-        // It was told where this node reaches it, and tells nobody.
+        // An observer knows only the endpoint that it uses itself, and does not pass it on.
         self.known.borrow().leader_endpoint()
     }
 
     fn answer_peer(&self, request: Bytes) -> Pin<Box<dyn Future<Output = Bytes> + Send + '_>> {
         let reason = match PeerRequest::read(request, &self.cluster_id, self.node_id.get()) {
-            // A leader that counts on the disk that this node had before does not mean the one that it has now.
+            // A request for this node's previous directory id does not apply to its current directory.
             Ok((voter, _)) if !is_vote_of(voter, self.directory_id) => {
                 format!("the request is for directory id {voter}, but this node has {}", self.directory_id)
             }
@@ -145,7 +146,7 @@ impl Quorum for ObserverQuorum {
         Box::pin(async move {
             match failure.wait_for(Option::is_some).await {
                 Ok(reason) => reason.clone().unwrap_or_default(),
-                Err(_) => "following the metadata log has stopped".to_owned(),
+                Err(_) => "the task that fetches the metadata log has stopped".to_owned(),
             }
         })
     }
@@ -155,7 +156,7 @@ impl Quorum for ObserverQuorum {
             let copy = Arc::clone(&self.copy);
             let written = tokio::task::spawn_blocking(move || copy.lock().write_snapshot()).await;
             if let Ok(Err(fault)) = written {
-                tracing::warn!("no metadata snapshot was written: {fault}");
+                tracing::warn!("failed to write a metadata snapshot: {fault}");
             }
         })
     }
@@ -168,7 +169,7 @@ impl Quorum for ObserverQuorum {
                 let _ = task.await;
             }
             if let Err(fault) = self.copy.lock().close() {
-                tracing::warn!("the metadata log was not closed in order: {fault}");
+                tracing::warn!("failed to close the metadata log cleanly: {fault}");
             }
         })
     }

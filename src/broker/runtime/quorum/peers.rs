@@ -1,4 +1,4 @@
-//! What other voters ask of this one: to the engine and back.
+//! Handles requests from other voters by passing them to the Raft engine.
 
 use std::fs::File;
 use std::io;
@@ -33,17 +33,17 @@ pub(super) struct PeerDesk {
     pub(super) node_id: i32,
     /// The id of this node's metadata directory.
     pub(super) directory_id: Uuid,
-    /// The voters that files name.
+    /// The static voter set from the config.
     pub(super) static_voters: Membership,
-    /// Where snapshots go.
+    /// The directory that snapshots are written to.
     pub(super) dir: PathBuf,
-    /// When the leader last sent something.
+    /// The time of the last contact with the leader.
     pub(super) heard: Arc<Heard>,
-    /// The snapshot that is being received, if one is.
+    /// The snapshot that is being received, if any.
     pub(super) incoming: Mutex<Option<Incoming>>,
 }
 
-/// A snapshot on its way in: a `.part` file of its own.
+/// A snapshot that is being received into its own `.part` file.
 pub(super) struct Incoming {
     vote: Vote,
     last: LogId,
@@ -53,19 +53,22 @@ pub(super) struct Incoming {
 }
 
 impl PeerDesk {
-    /// Answers one request.
+    /// Handles one request.
     pub(super) async fn answer(&self, raw: Bytes) -> Bytes {
         let answer = match PeerRequest::read(raw, &self.cluster_id, self.node_id) {
-            // What this node voted before is lost with the disk that the vote was given to. It takes entries all the same:
-            // they tell who votes now.
+            // The voter's earlier votes were lost with its previous directory, so this node must not vote in its place.
+            // It still accepts appends, which carry the current voter set.
             Ok((voter, PeerRequest::Vote(_) | PeerRequest::PreVote(_))) if !is_vote_of(voter, self.directory_id) => {
-                PeerAnswer::Refused(format!("the vote is that of directory {voter}, this is {}", self.directory_id))
+                PeerAnswer::Refused(format!(
+                    "the vote request is for directory id {voter}, but this node has {}",
+                    self.directory_id
+                ))
             }
             Ok((_, request)) => self.serve(request).await,
             Err(e) => PeerAnswer::Refused(e.to_string()),
         };
         if let PeerAnswer::Refused(reason) = &answer {
-            tracing::warn!("a request of another voter was refused: {reason}");
+            tracing::warn!("rejected a request from another voter: {reason}");
         }
         answer.write().into()
     }
@@ -93,7 +96,7 @@ impl PeerDesk {
     async fn append(&self, request: AppendEntriesRequest<Types>) -> PeerAnswer {
         match self.raft.append_entries(request).await {
             Ok(answer) => {
-                // One that leads no more is told so, and does not count.
+                // A former leader gets the higher vote in the response, and does not count as contact.
                 if !matches!(answer, AppendEntriesResponse::HigherVote(_)) {
                     self.heard.note();
                 }
@@ -134,7 +137,7 @@ impl PeerDesk {
         }
         let Some(current) = incoming.as_mut().filter(|current| current.continues_with(&piece)) else {
             return Err(io::Error::other(format!(
-                "the piece at {} of a snapshot does not follow what was received",
+                "the snapshot chunk at position {} does not continue the data received so far",
                 piece.position
             )));
         };
@@ -143,7 +146,7 @@ impl PeerDesk {
         if current.received < piece.size {
             return Ok(PeerAnswer::Snapshot(piece.vote));
         }
-        let Some(whole) = incoming.take() else { return Err(io::Error::other("the snapshot is gone")) };
+        let Some(whole) = incoming.take() else { return Err(io::Error::other("no snapshot is being received")) };
         let (vote, last, path) = (whole.vote, whole.last, whole.path.clone());
         let members = tokio::task::spawn_blocking(move || {
             whole.file.sync_all()?;

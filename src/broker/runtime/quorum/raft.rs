@@ -1,4 +1,4 @@
-//! openraft behind [`Quorum`].
+//! The [`Quorum`] implementation for voters, built on openraft.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -43,7 +43,7 @@ pub struct RaftQuorum {
     desk: PeerDesk,
     log: Arc<super::store::Shared>,
     observers: Mutex<Observers>,
-    /// What voters have told of themselves that files name.
+    /// The directory ids and endpoints that static voters have reported.
     told: Mutex<BTreeMap<BrokerId, Voter>>,
     leadership: watch::Receiver<Leadership>,
     voters: watch::Receiver<Option<Vec<Voter>>>,
@@ -62,11 +62,11 @@ impl fmt::Debug for RaftQuorum {
     }
 }
 
-/// Starts this node's part in the quorum. `publish` gets every step in order: first the one to the newest snapshot's
-/// image (which is also returned), before this function does.
+/// Starts this node as a voter. `publish` receives every metadata update in order. The first one loads the latest
+/// snapshot and is published before this function returns, with that image.
 ///
 /// # Errors
-/// [`QuorumError`] when the directory cannot be used, or more than this node would have to vote.
+/// [`QuorumError`] if the directory is unusable, or this node is not in the voter set.
 pub async fn start(
     settings: &QuorumSettings,
     publish: impl Fn(MetadataUpdate) + Send + Sync + 'static,
@@ -74,12 +74,12 @@ pub async fn start(
     enter(settings, publish, Entry::ByTheLog).await
 }
 
-/// By what right a node takes part.
+/// The reason that a node starts as a voter.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Entry {
-    /// Its own log names it among the voters.
+    /// Its own log lists it in the voter set.
     ByTheLog,
-    /// A leader sends it entries, as it does to voters alone: the one that names it is on its way.
+    /// A leader sends it entries, which it does only for voters. The entry that adds this node is still to come.
     Summoned,
 }
 
@@ -109,23 +109,24 @@ pub(super) async fn enter(
     let config = Config {
         cluster_name: METADATA_DIR.to_owned(),
         heartbeat_interval: (timeout / 5).max(20),
-        // A follower waits for the leader's lease, which is the longest timeout, and then for its own: together at
-        // least as long as Kafka waits for an answer of its leader (controller.quorum.fetch.timeout.ms), by default.
+        // A follower waits for the leader's lease, which is the maximum election timeout, and then for its own timeout.
+        // By default the sum is at least as long as Kafka waits for its leader (controller.quorum.fetch.timeout.ms).
         election_timeout_min: timeout / 10 * 9,
         election_timeout_max: timeout / 10 * 12,
-        // A leader that hears nobody falls silent, so that those who still hear it may elect another.
+        // A leader that has lost its majority stops sending heartbeats, so that the voters that can still hear it may
+        // elect another.
         quorum_loss_probe_interval: Some(timeout * 3),
-        // A command of 10,000 records should not take as many turns to each voter as it has hundreds.
+        // Large enough that a command of 10,000 records does not take a hundred round trips to each voter.
         max_payload_entries: 4096,
-        // By bytes and time, as Kafka counts: see `watch_backlog`.
+        // Snapshots are triggered by bytes and time, as in Kafka. See `trigger_snapshots`.
         snapshot_policy: SnapshotPolicy::Never,
-        // The log begins where the snapshot ends, so that the epoch before its first entry is in a file's name.
+        // The log starts where the snapshot ends, so the snapshot's file name gives the epoch before the first entry.
         max_in_snapshot_log_to_keep: 0,
         enable_pre_vote: Some(true),
-        // A voter whose disk was replaced comes back empty, under its name where the voters are static. It is filled
-        // again, as Kafka does; whoever replaces the disks of a majority has lost the log, here and there.
+        // With static voters, a voter whose disk was replaced comes back empty under the same id. It is replicated to
+        // again, as in Kafka. Also as in Kafka, replacing the disks of a majority loses the log.
         allow_log_reversion: Some(true),
-        // A leader that starts again begins a new epoch: what it proposed in the old one is settled by then.
+        // A restarted leader starts a new epoch, by which time its earlier proposals are committed or discarded.
         enable_leader_restore: Some(false),
         ..Config::default()
     };
@@ -146,7 +147,7 @@ pub(super) async fn enter(
     let log = store.shared();
     let raft = Raft::new(node, Arc::new(config), peers.clone(), store, machine).await.map_err(|e| engine(&e))?;
     if voters == [node] {
-        // A lone voter need not wait for a timeout to know that nobody else leads.
+        // A sole voter does not need to wait for the election timeout.
         raft.trigger().elect(false).await.map_err(|e| engine(&e))?;
     }
 
@@ -187,14 +188,14 @@ pub(super) async fn enter(
     Ok((Arc::new(quorum), image))
 }
 
-/// Those who follow without a vote, as this leader has heard of them.
+/// The observers that have fetched from this leader.
 #[derive(Debug, Default)]
 struct Observers(BTreeMap<BrokerId, ReplicaProgress>);
 
 impl Observers {
-    /// How long one that is not heard of stays (`LeaderState.OBSERVER_SESSION_TIMEOUT_MS`).
+    /// How long an observer stays listed after its last fetch (`LeaderState.OBSERVER_SESSION_TIMEOUT_MS`).
     const SESSION_MS: i64 = 300_000;
-    /// An observer asks twice a second.
+    /// How recently an observer must have been caught up. Observers fetch twice a second.
     const FRESH_MS: i64 = 5_000;
 
     fn heard(&mut self, fetch: &FollowerFetch, end: Offset, now: TimestampMs) {
@@ -205,7 +206,7 @@ impl Observers {
         self.0.insert(id, ReplicaProgress { id, directory_id, log_end: from, last_heard: now, last_caught_up });
     }
 
-    /// Those that have everything, and were heard of a moment ago.
+    /// Returns the observers that were caught up recently.
     fn following(&mut self, now: TimestampMs) -> Vec<ReplicaKey> {
         let fresh = |progress: &ReplicaProgress| now - progress.last_caught_up < Self::FRESH_MS;
         self.known(now)
@@ -233,13 +234,13 @@ async fn watch_voters(
             let metrics = metrics.borrow_and_update();
             (metrics.membership_config.clone(), metrics.committed_membership_config.clone())
         };
-        // Where a voter is counts from the moment it is written, as its vote does.
+        // A voter's endpoints take effect as soon as they are written, like its membership.
         if learned.as_ref() != Some(&effective) {
             addresses.learn(effective.membership());
             learned = Some(effective);
         }
         let voters = voters_of(now.membership());
-        // Before the first entry of the log is committed there is no committed membership.
+        // There is no committed membership until the first log entry is committed.
         if !voters.is_empty() {
             tell.send_if_modified(|before| before.replace(voters.clone()).as_ref() != Some(&voters));
         }
@@ -337,7 +338,7 @@ impl Quorum for RaftQuorum {
             if !self.leadership.borrow().active {
                 return Err(VoterRefusal::new(
                     ErrorCode::NotController,
-                    "This node does not lead the metadata quorum.",
+                    "This node is not the leader of the metadata quorum.",
                 ));
             }
             if let VoterChange::Name { dry_run } = change {
@@ -386,7 +387,7 @@ impl Quorum for RaftQuorum {
             leadership: *self.leadership.borrow(),
             high_watermark: metrics.cluster_committed.as_ref().map_or(Offset::ZERO, |id| offset_of(id).next()),
             voters: membership.voter_ids().map(progress).collect(),
-            // One that got its vote a moment ago was an observer before.
+            // Leave out observers that have just become voters.
             observers: {
                 let votes = |id: BrokerId| membership.voter_ids().any(|voter| voter == id.get());
                 self.observers.lock().known(now).into_iter().filter(|o| !votes(o.id)).collect()
@@ -403,7 +404,7 @@ impl Quorum for RaftQuorum {
                     return fatal.to_string();
                 }
                 if metrics.changed().await.is_err() {
-                    return "its engine has stopped".to_owned();
+                    return "the Raft engine has stopped".to_owned();
                 }
             }
         })

@@ -1,8 +1,9 @@
-//! What voters say to each other, as bytes in Kafka's framing. openraft pushes where KRaft pulls, so these messages are
-//! our own, under an API key that Kafka will not use; entries travel as the record batches that they are on disk.
+//! The encoding of messages between voters, in Kafka's framing. openraft pushes the log where KRaft pulls it, so these
+//! messages are specific to logbus and use an API key that Kafka will not use. Entries are sent as record batches, in
+//! their on-disk format.
 //!
-//! Request: cluster id, the voter that is meant, the directory that its vote was given to, a kind, the kind's fields.
-//! Answer: a kind, its fields.
+//! A request has the cluster id, the target voter's node id and directory id, a message type, and that type's fields. A
+//! response has a message type and its fields.
 
 use bytes::Bytes;
 use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse, TransferLeaderRequest, VoteRequest, VoteResponse};
@@ -13,12 +14,13 @@ use logbus_model::{LeaderEpoch, Offset, TimestampMs, Uuid};
 use logbus_wire::batch::{batches, validate_crc};
 use logbus_wire::codec::{DecodeError, Put as _, Reader, Writer};
 
-/// The API key of these messages, far beyond those of Kafka.
+/// The API key of these messages, far above Kafka's range.
 pub const PEER_API_KEY: i16 = 0x4c42;
-/// Their version.
+/// The version of these messages.
 pub const PEER_API_VERSION: i16 = 0;
 
-/// An observer's refusal of a request that names its own node id and directory id.
+/// An observer's rejection of a request for its own node id and directory id. Other nodes compare this text, so it must
+/// not change.
 pub(super) const NOT_A_VOTER: &str = "this node has no vote";
 
 /// One request between voters.
@@ -30,7 +32,7 @@ pub(super) enum PeerRequest {
     Vote(VoteRequest<Types>),
     PreVote(VoteRequest<Types>),
     TransferLeader(TransferLeaderRequest<Types>),
-    /// A piece of a snapshot: whose term, what the snapshot reaches to, its size, where the piece stands, the piece.
+    /// A snapshot chunk: the leader's vote, the snapshot's last log id and size, and the chunk's position and data.
     Snapshot(SnapshotPiece),
 }
 
@@ -43,25 +45,25 @@ pub(super) struct SnapshotPiece {
     pub(super) bytes: Bytes,
 }
 
-/// One answer between voters.
+/// One response between voters.
 #[derive(Clone, Debug, PartialEq)]
 pub(super) enum PeerAnswer {
     Append(AppendEntriesResponse<Types>),
     Vote(VoteResponse<Types>),
-    /// The vote of the receiver, once it has the piece or refuses it for a newer term.
+    /// The receiver's vote, after it stored the chunk or rejected it because of a newer term.
     Snapshot(Vote),
-    /// Whether the receiver will try to lead.
+    /// Whether the receiver will start an election.
     TransferLeader(bool),
-    /// The request did not get to the engine, for this reason.
+    /// The request was rejected, for this reason, before it reached the Raft engine.
     Refused(String),
 }
 
-/// Why a message was not understood.
+/// The reason that a message could not be decoded.
 #[derive(Debug, thiserror::Error)]
 pub(super) enum PeerError {
-    #[error("malformed message of a voter: {0}")]
+    #[error("malformed message from a voter: {0}")]
     Malformed(#[from] DecodeError),
-    #[error("message of a voter: {0}")]
+    #[error("invalid message from a voter: {0}")]
     Content(String),
 }
 
@@ -89,7 +91,7 @@ fn put_u64(out: &mut Writer, n: u64) {
 }
 
 fn put_bytes(out: &mut Writer, bytes: &[u8]) {
-    // A piece is far below 4 GiB.
+    // A chunk is far smaller than 4 GiB.
     out.put(&(bytes.len() as u32).to_be_bytes());
     out.put(bytes);
 }
@@ -153,7 +155,7 @@ fn read_entries(raw: &Bytes) -> Result<Vec<Entry>, PeerError> {
 }
 
 impl PeerRequest {
-    /// The bytes of this request, for voter `target` of the cluster, whose vote was given to `directory_id`.
+    /// Encodes this request for the voter with node id `target` and `directory_id`.
     pub(super) fn write(&self, cluster_id: &str, target: i32, directory_id: Uuid) -> Result<Vec<u8>, std::io::Error> {
         let mut out = Writer::new();
         put_bytes(&mut out, cluster_id.as_bytes());
@@ -166,7 +168,7 @@ impl PeerRequest {
                 put_log_id(&mut out, request.prev_log_id.as_ref());
                 put_log_id(&mut out, request.leader_commit.as_ref());
                 let leader = request.vote.leader_id.voted_for;
-                // The receiver writes control records of its own from what it knows of the voters.
+                // The receiver writes its own control records, from the voter set that it knows.
                 let batches = to_batches(&request.entries, leader, &Membership::default(), TimestampMs::NONE)?;
                 put_bytes(&mut out, &batches.concat());
                 // Earlier releases ignore this trailing byte and serve a heartbeat as an append.
@@ -200,16 +202,18 @@ impl PeerRequest {
         Ok(out)
     }
 
-    /// Reads a request that is meant for voter `me` of the cluster, and which directory that one's vote was given to.
+    /// Decodes a request for voter `node_id` of this cluster. Returns it with the directory id that it is addressed to.
     pub(super) fn read(raw: Bytes, cluster_id: &str, me: i32) -> Result<(Uuid, PeerRequest), PeerError> {
         let mut input = Reader::new(raw);
         let cluster = read_text(&mut input)?;
         if cluster != cluster_id {
-            return Err(content(format!("it is of cluster {cluster}, this is {cluster_id}")));
+            return Err(content(format!("it is from cluster {cluster}, but this node is in cluster {cluster_id}")));
         }
         let target = input.i32()?;
         if target != me {
-            return Err(content(format!("it is for voter {target}, this is {me}: controller.quorum.voters is wrong")));
+            return Err(content(format!(
+                "it is for voter {target}, but this is node {me}: check controller.quorum.voters"
+            )));
         }
         let directory_id = input.uuid()?;
         let request = match input.i8()? {
@@ -231,19 +235,19 @@ impl PeerRequest {
             }
             SNAPSHOT => PeerRequest::Snapshot(SnapshotPiece {
                 vote: read_vote(&mut input)?,
-                last: read_log_id(&mut input)?.ok_or_else(|| content("a snapshot of nothing"))?,
+                last: read_log_id(&mut input)?.ok_or_else(|| content("the snapshot has no last log id"))?,
                 size: read_u64(&mut input)?,
                 position: read_u64(&mut input)?,
                 bytes: read_bytes(&mut input)?,
             }),
-            kind => return Err(content(format!("unknown kind {kind}"))),
+            kind => return Err(content(format!("unknown request type {kind}"))),
         };
         Ok((directory_id, request))
     }
 }
 
 impl PeerAnswer {
-    /// The bytes of this answer.
+    /// Encodes this response.
     pub(super) fn write(&self) -> Vec<u8> {
         let mut out = Writer::new();
         match self {
@@ -284,7 +288,7 @@ impl PeerAnswer {
         out
     }
 
-    /// Reads an answer.
+    /// Decodes a response.
     pub(super) fn read(raw: Bytes) -> Result<PeerAnswer, PeerError> {
         let mut input = Reader::new(raw);
         Ok(match input.i8()? {
@@ -293,7 +297,7 @@ impl PeerAnswer {
                 1 => AppendEntriesResponse::PartialSuccess(read_log_id(&mut input)?),
                 2 => AppendEntriesResponse::Conflict,
                 3 => AppendEntriesResponse::HigherVote(read_vote(&mut input)?),
-                kind => return Err(content(format!("unknown outcome {kind}"))),
+                kind => return Err(content(format!("unknown append result {kind}"))),
             }),
             VOTE => {
                 let (vote, granted) = (read_vote(&mut input)?, input.i8()? == 1);
@@ -302,7 +306,7 @@ impl PeerAnswer {
             SNAPSHOT => PeerAnswer::Snapshot(read_vote(&mut input)?),
             TRANSFER => PeerAnswer::TransferLeader(input.i8()? == 1),
             REFUSED => PeerAnswer::Refused(read_text(&mut input)?),
-            kind => return Err(content(format!("unknown kind {kind}"))),
+            kind => return Err(content(format!("unknown response type {kind}"))),
         })
     }
 }
@@ -322,7 +326,7 @@ mod tests {
     }
 
     #[test]
-    fn entries_arrive_with_their_places_and_kinds() {
+    fn entries_round_trip_with_log_ids_and_types() {
         let payload = |n: u8| EntryPayload::Normal(Value { timestamp: 77, bytes: vec![n; 3], is_kraft_version: false });
         let entry = |epoch, offset, payload| Entry { log_id: log_id(LeaderEpoch(epoch), Offset(offset)), payload };
         let sent = AppendEntriesRequest {
@@ -331,16 +335,16 @@ mod tests {
             entries: vec![entry(4, 9, EntryPayload::Blank), entry(4, 10, payload(1)), entry(4, 11, payload(2))],
             leader_commit: None,
         };
-        let PeerRequest::Append(got) = round(&PeerRequest::Append(sent.clone())) else { panic!("another kind") };
+        let PeerRequest::Append(got) = round(&PeerRequest::Append(sent.clone())) else { panic!("wrong request type") };
         assert_eq!((got.vote, got.prev_log_id, got.leader_commit), (sent.vote, sent.prev_log_id, None));
         assert_eq!(got.entries, sent.entries);
     }
 
     #[test]
-    fn votes_and_pieces_survive_the_way() {
+    fn vote_requests_and_snapshot_chunks_round_trip() {
         let mut vote = VoteRequest::new(Vote::new(9, 2), Some(log_id(LeaderEpoch(8), Offset(100))));
         vote.leadership_transfer = true;
-        let PeerRequest::Vote(got) = round(&PeerRequest::Vote(vote.clone())) else { panic!("another kind") };
+        let PeerRequest::Vote(got) = round(&PeerRequest::Vote(vote.clone())) else { panic!("wrong request type") };
         assert_eq!(got, vote);
         let piece = SnapshotPiece {
             vote: Vote::new_committed(9, 2),
@@ -349,12 +353,14 @@ mod tests {
             position: 2,
             bytes: Bytes::from_static(b"abc"),
         };
-        let PeerRequest::Snapshot(got) = round(&PeerRequest::Snapshot(piece.clone())) else { panic!("another kind") };
+        let PeerRequest::Snapshot(got) = round(&PeerRequest::Snapshot(piece.clone())) else {
+            panic!("wrong request type")
+        };
         assert_eq!(got, piece);
     }
 
     #[test]
-    fn answers_survive_the_way() {
+    fn responses_round_trip() {
         let id = Some(log_id(LeaderEpoch(2), Offset(5)));
         for answer in [
             PeerAnswer::Append(AppendEntriesResponse::Success),
@@ -371,18 +377,18 @@ mod tests {
     }
 
     #[test]
-    fn a_message_of_another_cluster_or_for_another_voter_is_refused() {
+    fn rejects_a_message_for_another_cluster_or_voter() {
         let request = PeerRequest::Vote(VoteRequest::new(Vote::new(9, 2), None));
         let raw: Bytes = request.write("cluster", 3, Uuid(30)).unwrap().into();
         assert!(PeerRequest::read(raw.clone(), "other", 3).is_err());
         assert!(PeerRequest::read(raw.clone(), "cluster", 4).is_err());
         for len in 0..raw.len() {
-            assert!(PeerRequest::read(raw.slice(..len), "cluster", 3).is_err(), "cut at {len}");
+            assert!(PeerRequest::read(raw.slice(..len), "cluster", 3).is_err(), "truncated to {len} bytes");
         }
     }
 
     #[test]
-    fn a_batch_whose_checksum_is_wrong_is_refused() {
+    fn rejects_a_batch_with_a_wrong_checksum() {
         let payload = EntryPayload::Normal(Value { timestamp: 77, bytes: vec![7; 30], is_kraft_version: false });
         let request = AppendEntriesRequest {
             vote: Vote::new_committed(4, 1),

@@ -1,4 +1,4 @@
-//! The segments of the metadata log, for those who vote and those who follow alike.
+//! The segment files of the metadata log, used by both voters and observers.
 
 use std::fs;
 use std::path::Path;
@@ -8,10 +8,10 @@ use super::{QuorumSettings, truncation};
 use logbus_log::{Log, LogConfig, LogError, RecoverySpec};
 use logbus_model::{Offset, TimestampMs};
 
-/// Opens the log in `dir`, which begins at `start`: where the newest snapshot ends.
+/// Opens the log in `dir`. It starts at `start`, the end offset of the latest snapshot.
 ///
-/// Nothing says how far the last run had synced, so every batch's checksum is looked at: a snapshot keeps the log behind
-/// it short.
+/// No recovery point is stored, so the checksum of every batch is verified. Snapshots keep the log short enough for
+/// that.
 pub(super) fn open(settings: &QuorumSettings, dir: &Path, start: Offset) -> Result<Log, LogError> {
     let now = TimestampMs::now();
     let config = LogConfig {
@@ -28,7 +28,7 @@ pub(super) fn open(settings: &QuorumSettings, dir: &Path, start: Offset) -> Resu
         tracing::warn!("metadata log: {note}");
     }
     if log.end_offset() < start {
-        // The snapshot was installed and the log not yet moved up to it.
+        // The snapshot was installed, but the log was not yet advanced to it.
         log.truncate_fully_and_start_at(start, now)?;
     }
     truncation::redo(&mut log)?;
@@ -36,7 +36,7 @@ pub(super) fn open(settings: &QuorumSettings, dir: &Path, start: Offset) -> Resu
     Ok(log)
 }
 
-/// Deletes the snapshots that were not whole when their writing, or their way here, was interrupted.
+/// Deletes partial snapshots left by an interrupted write or transfer.
 pub(super) fn remove_parts(dir: &Path) -> Result<(), LogError> {
     let failed = |action, path: &Path, source| LogError::Io { action, path: path.to_owned(), source };
     for entry in fs::read_dir(dir).map_err(|e| failed("list", dir, e))? {

@@ -1,4 +1,4 @@
-//! The quorum's log on our log room.
+//! The Raft log store, built on the `logbus_log` crate.
 
 mod engine;
 mod tail;
@@ -31,10 +31,10 @@ use logbus_log::{Log, LogError, ReadError};
 use logbus_model::{LeaderEpoch, Offset, TimestampMs};
 use logbus_wire::batch::batches;
 
-/// Entries kept in memory behind the log's end: the engine reads back what it just wrote, to apply it.
+/// Number of recent entries kept in memory. The Raft engine reads back what it has just written in order to apply it.
 const TAIL: usize = 8_192;
 const READ_BYTES: usize = 4 << 20;
-/// What the engine gets at a time while it applies entries.
+/// Bytes returned to the Raft engine at a time while it applies entries.
 const STREAM_BYTES: usize = 256 << 10;
 
 /// How long an observer's fetch waits for the writer thread before it is served from memory.
@@ -47,12 +47,12 @@ fn io_error(e: impl std::fmt::Display) -> io::Error {
 /// The segment files. The writer thread holds this lock while it writes.
 struct Inner {
     log: Log,
-    /// Bytes that the log has room for whatever others write to the disk.
+    /// Disk space kept for the log, regardless of what else is written to the disk.
     room: u64,
-    /// The batch in which the last read from disk ended, until the next append: at start the engine goes through the
-    /// log 64 entries at a time, and a batch may have thousands.
+    /// The batch in which the last disk read ended, cached until the next append. At startup the Raft engine reads 64
+    /// entries at a time, and a batch may have thousands.
     batch: Vec<Entry>,
-    /// The last entry that the newest snapshot made unnecessary.
+    /// The last entry that the latest snapshot replaced.
     purged: Option<LogId>,
 }
 
@@ -69,18 +69,18 @@ pub(super) struct Shared {
 pub(super) struct LogStore {
     shared: Arc<Shared>,
     jobs: Sender<Job>,
-    /// Newest known members, for leaders' change records.
+    /// The latest known membership, used in LeaderChange records.
     members: Membership,
 }
 
-/// Closes the log in order once the engine has stopped.
+/// Closes the log cleanly once the Raft engine has stopped.
 pub(super) struct Closer {
     shared: Arc<Shared>,
     jobs: Sender<Job>,
     thread: Option<JoinHandle<()>>,
 }
 
-/// Reads entries, also those that are not on disk yet.
+/// Reads entries, including those that are not on disk yet.
 #[derive(Clone)]
 pub(super) struct Reader {
     shared: Arc<Shared>,
@@ -93,7 +93,8 @@ impl LogStore {
         let snapshot = checkpoints_in(&dir)?.last().map(|(name, _)| *name).filter(|name| name.end > Offset::ZERO);
         let start = snapshot.map_or(Offset::ZERO, |name| name.end);
         let mut log = segments::open(settings, &dir, start)?;
-        // What a killed process wrote may be in the page cache alone, and the engine takes all that it finds for kept.
+        // Writes of a killed process may be only in the page cache, and the Raft engine assumes that everything it
+        // finds is durable.
         log.flush(log.end_offset(), TimestampMs::now())?;
         sync_dir(&dir)?;
         let purged = snapshot.map(|name| log_id(name.epoch, name.end + -1));
@@ -122,7 +123,7 @@ impl LogStore {
         Ok(truncation::batch_across(&inner.log, inner.first())?.is_some())
     }
 
-    /// The newest members that the log names, committed or not.
+    /// Returns the latest membership in the log, committed or not.
     pub(super) fn members(&self) -> Membership {
         self.members.clone()
     }
@@ -132,7 +133,7 @@ impl LogStore {
     }
 
     fn stopped() -> io::Error {
-        io_error("the thread of the metadata log has stopped")
+        io_error("the metadata log writer thread has stopped")
     }
 }
 
@@ -173,7 +174,7 @@ impl Shared {
         let log_start = tail.log_start();
         let continues = tail.id_before(fetch.from).is_some_and(|id| epoch_of(&id) == fetch.last_epoch);
         if !continues || fetch.from < tail.first_cached() {
-            // The follower must not take records for committed that were not compared with this log.
+            // The follower must not treat records as committed until they have been compared with this log.
             return Ok(Stretch::Batches { bytes: Bytes::new(), high_watermark: Offset::ZERO, log_start });
         }
         let entries: Vec<Entry> = tail.range(fetch.from, high_watermark).take(TAIL).cloned().collect();
@@ -183,7 +184,7 @@ impl Shared {
         Ok(Stretch::Batches { bytes: batches.concat().into(), high_watermark, log_start })
     }
 
-    /// Reads for a follower: whole batches that end at or below `high_watermark`.
+    /// Reads complete batches that end at or below `high_watermark`, for a follower's fetch.
     pub(super) fn read_committed(&self, fetch: &FollowerFetch, high_watermark: Offset) -> Result<Stretch, LogError> {
         let FollowerFetch { from, last_epoch, most, .. } = *fetch;
         // A majority may commit records before this node has written them.
@@ -196,7 +197,7 @@ impl Shared {
             let newest = checkpoints_in(&self.dir)?.pop().map(|(name, _)| name);
             return newest.map(Stretch::Snapshot).ok_or_else(|| LogError::Corrupt {
                 path: self.dir.clone(),
-                reason: format!("the log begins at {log_start}, but no snapshot stands before it"),
+                reason: format!("the log starts at offset {log_start}, but there is no snapshot before it"),
             });
         }
         if last_epoch != LeaderEpoch::NONE && from > log_start {
@@ -223,7 +224,7 @@ impl Shared {
                     path: path(),
                     source,
                 })?;
-                // What is beyond the high watermark may yet go.
+                // Records above the high watermark may still be truncated.
                 let whole = batches(&bytes)
                     .map_while(Result::ok)
                     .take_while(|(header, _)| header.next_offset() <= high_watermark)
@@ -234,7 +235,7 @@ impl Shared {
         }
         let bytes = starting_at(&bytes.into(), from).map_err(|e| LogError::Corrupt {
             path: self.dir.clone(),
-            reason: format!("the batch of offset {from}: {e}"),
+            reason: format!("the batch at offset {from}: {e}"),
         })?;
         Ok(Stretch::Batches { bytes, high_watermark, log_start })
     }
@@ -265,20 +266,20 @@ impl Inner {
         self.log.end_offset()
     }
 
-    /// Holds the vote against the log: a node that gave it is never behind what it wrote since, unless the file lies. It
-    /// might vote twice in a term.
+    /// Checks the stored vote against the log. Its epoch can be older than the log's only if the file is wrong, and
+    /// then the node might vote twice in one term.
     fn doubt_vote(&self, file: &VoteFile) -> Result<(), LogError> {
         let term = file.vote().map_or(-1, |vote| vote.leader_id.term);
         match self.log.latest_epoch() {
             Some(epoch) if epoch.get() > term && file.vote().is_some() => Err(LogError::Corrupt {
                 path: file.path().to_owned(),
-                reason: format!("it says epoch {term}, and the log has records of epoch {epoch}"),
+                reason: format!("it has epoch {term}, but the log has records of the later epoch {epoch}"),
             }),
             _ => Ok(()),
         }
     }
 
-    /// Reads the log from `from` on, for the members that it names and for its tail: in pieces, as a log may be long
+    /// Scans the log from `from` to find the membership and fill the tail. Reads in chunks, because the log may be long
     /// and only its tail is kept.
     fn load(&mut self, from: Offset, tail: &mut Tail, members: &mut Membership) -> io::Result<()> {
         let mut next = from;
@@ -288,11 +289,11 @@ impl Inner {
                 return Ok(());
             }
             for entry in entries {
-                // No checksum covers the offset of a batch. Here every offset has its entry.
+                // A batch's base offset is not covered by its checksum, so verify that offsets are contiguous.
                 let offset = offset_of(&entry.log_id);
                 if offset != next {
                     let file = segment_file_name(self.log.segment_of(next), FileKind::Log);
-                    return Err(io::Error::other(format!("{file}: offset {offset} stands where {next} belongs")));
+                    return Err(io::Error::other(format!("{file}: expected offset {next}, found {offset}")));
                 }
                 next = offset.next();
                 note_members(members, &entry);
@@ -306,7 +307,7 @@ impl Inner {
         self.purged.as_ref().map_or(Offset::ZERO, |id| offset_of(id).next())
     }
 
-    /// Entries from `from` to below `to`, as far as `most` bytes of batches go.
+    /// Reads the entries in `from..to`, up to about `max_bytes` bytes of batches.
     fn read_log(&mut self, from: Offset, to: Offset, most: usize) -> io::Result<Vec<Entry>> {
         let mut entries = Vec::new();
         let mut next = from;
@@ -321,9 +322,9 @@ impl Inner {
                 next = entries.last().map_or(to, |entry| offset_of(&entry.log_id).next());
                 continue;
             }
-            // A record takes some 60 bytes: not more is read than is likely wanted.
+            // A record is about 60 bytes, so avoid reading much more than is needed.
             let likely = usize::try_from(to - next).unwrap_or(usize::MAX).saturating_mul(128);
-            // Not up to `to`, which may stand inside a batch.
+            // Read up to the log end rather than `to`, which may be inside a batch.
             let slice = match self.log.read(next, likely.min(most).min(READ_BYTES), self.end(), true) {
                 Ok(Some(slice)) => slice,
                 Ok(None) => break,

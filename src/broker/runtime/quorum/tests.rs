@@ -1,4 +1,4 @@
-//! A lone voter from empty directory to restart, on real files.
+//! Tests of a single voter on real files, from an empty directory to a restart.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -18,7 +18,7 @@ use logbus_wire::records::metadata::{
     BeginTransactionRecord, EndTransactionRecord, MetadataRecord, RemoveTopicRecord, TopicRecord,
 };
 
-/// Looks, milliseconds apart, before a test gives up: minutes, which only one that hangs waits for.
+/// Number of polls before a test fails. They add up to minutes, so only a hung test reaches the limit.
 const POLLS: i32 = 20_000;
 
 const DIRECTORY: Uuid = Uuid(0x5151_5151);
@@ -82,19 +82,19 @@ fn remove(n: u128) -> MetadataRecord {
 }
 
 #[tokio::test]
-async fn a_lone_voter_elects_itself_and_what_it_committed_is_there_after_a_restart() {
+async fn sole_voter_elects_itself_and_keeps_committed_records_across_a_restart() {
     let dir = tempfile::tempdir().unwrap();
     let settings = formatted(dir.path());
     let node = Node::start(&settings).await;
     assert_eq!(node.epoch, LeaderEpoch(1));
-    assert_eq!(node.cache.image().offset(), Offset(0), "the leader's own record is the first");
+    assert_eq!(node.cache.image().offset(), Offset(0), "the LeaderChange record comes first");
     let last = node.write(&[topic(1), topic(2)]).await;
     assert_eq!(last, Offset(2));
-    assert!(node.cache.image().topic("t2").is_some(), "committed records are in the image already");
+    assert!(node.cache.image().topic("t2").is_some(), "committed records are already in the image");
     node.quorum.shutdown().await;
 
     let node = Node::start(&settings).await;
-    assert_eq!(node.epoch, LeaderEpoch(2), "a leader that starts again begins a new epoch");
+    assert_eq!(node.epoch, LeaderEpoch(2), "a restarted leader starts a new epoch");
     assert!(node.cache.image().topic("t2").is_some());
     assert_eq!(node.write(&[topic(3)]).await, Offset(4));
     let status = node.quorum.status();
@@ -145,7 +145,7 @@ async fn a_snapshot_replaces_the_log_before_it() {
         }
         tokio::time::sleep(std::time::Duration::from_millis(10)).await;
     }
-    assert_eq!(listed.iter().map(|(name, _)| name.end).collect::<Vec<_>>(), [end], "older snapshots are gone");
+    assert_eq!(listed.iter().map(|(name, _)| name.end).collect::<Vec<_>>(), [end], "older snapshots are deleted");
     node.write(&[topic(77)]).await;
     let before = node.cache.image();
     node.quorum.shutdown().await;
@@ -160,13 +160,13 @@ async fn a_snapshot_replaces_the_log_before_it() {
 }
 
 #[tokio::test]
-async fn a_large_command_behind_a_snapshot_is_there_after_a_restart() {
+async fn large_command_after_a_snapshot_survives_a_restart() {
     let dir = tempfile::tempdir().unwrap();
     let settings = formatted(dir.path());
     let node = Node::start(&settings).await;
     node.write(&[topic(1)]).await;
     node.quorum.snapshot().await;
-    // More than stands in memory, in batches that are larger than what the engine reads at a time.
+    // More entries than the tail holds, in batches larger than one read of the Raft engine.
     node.write(&(10..10_010).map(topic).collect::<Vec<_>>()).await;
     let quorum_dir = dir.path().join(METADATA_DIR);
     for _ in 0..POLLS {
@@ -183,7 +183,7 @@ async fn a_large_command_behind_a_snapshot_is_there_after_a_restart() {
 }
 
 #[tokio::test]
-async fn an_open_transaction_is_in_no_image_and_in_no_snapshot() {
+async fn open_transaction_is_excluded_from_the_image() {
     let dir = tempfile::tempdir().unwrap();
     let settings = formatted(dir.path());
     let node = Node::start(&settings).await;
@@ -198,7 +198,7 @@ async fn an_open_transaction_is_in_no_image_and_in_no_snapshot() {
 }
 
 #[tokio::test]
-async fn a_torn_tail_of_the_log_is_cut_and_the_rest_is_there() {
+async fn torn_tail_is_truncated_and_earlier_records_are_kept() {
     let dir = tempfile::tempdir().unwrap();
     let settings = formatted(dir.path());
     let node = Node::start(&settings).await;
@@ -214,7 +214,7 @@ async fn a_torn_tail_of_the_log_is_cut_and_the_rest_is_there() {
     node.quorum.shutdown().await;
 }
 
-/// Waits until a snapshot stands for what the log had.
+/// Triggers a snapshot and waits until it is written.
 async fn snapshot_of(node: &Node, settings: &QuorumSettings) {
     node.quorum.snapshot().await;
     let quorum_dir = settings.metadata_dir.join(METADATA_DIR);
@@ -228,7 +228,7 @@ async fn snapshot_of(node: &Node, settings: &QuorumSettings) {
 }
 
 #[tokio::test]
-async fn voters_that_files_name_are_where_the_files_say_now_whatever_a_snapshot_says() {
+async fn static_voter_endpoints_come_from_the_config_not_the_snapshot() {
     let dir = tempfile::tempdir().unwrap();
     let at = |port: u16| {
         let endpoints = vec![VoterEndpoint { listener: "CONTROLLER".into(), host: "127.0.0.1".into(), port }];
@@ -247,7 +247,7 @@ async fn voters_that_files_name_are_where_the_files_say_now_whatever_a_snapshot_
 }
 
 #[tokio::test]
-async fn a_vote_is_lost_with_the_disk_that_it_was_given_to() {
+async fn node_with_a_new_directory_id_is_not_a_voter() {
     let dir = tempfile::tempdir().unwrap();
     let settings = QuorumSettings { directory_id: Uuid(0x5252), ..formatted(dir.path()) };
     let refused = start(&settings, |_| {}).await.err();
@@ -261,7 +261,7 @@ async fn a_vote_is_lost_with_the_disk_that_it_was_given_to() {
 }
 
 #[tokio::test]
-async fn a_node_is_called_to_vote_with_the_disk_that_is_meant_and_who_watches_the_voters_goes_on() {
+async fn observer_becomes_a_voter_for_its_own_directory_id_and_watchers_stay_subscribed() {
     let dir = tempfile::tempdir().unwrap();
     let settings = QuorumSettings { metadata_dir: dir.path().join("joins"), ..formatted(dir.path()) };
     let (quorum, _) = take_part(&settings, vec!["127.0.0.1:1".to_owned()], |_| {}).await.unwrap();
@@ -272,7 +272,7 @@ async fn a_node_is_called_to_vote_with_the_disk_that_is_meant_and_who_watches_th
         Bytes::from(PeerRequest::Append(entries).write("cluster", 1, directory_id).unwrap())
     };
     quorum.answer_peer(call(Uuid(0x5252))).await;
-    assert!(!*quorum.summoned().borrow(), "that was another disk");
+    assert!(!*quorum.summoned().borrow(), "the request was for another directory id");
     quorum.answer_peer(call(DIRECTORY)).await;
     for _ in 0..POLLS {
         if quorum.votes() {
@@ -281,12 +281,12 @@ async fn a_node_is_called_to_vote_with_the_disk_that_is_meant_and_who_watches_th
         tokio::time::sleep(std::time::Duration::from_millis(10)).await;
     }
     assert!(quorum.votes());
-    assert!(voters.has_changed().is_ok(), "the part that this node had before is gone");
+    assert!(voters.has_changed().is_ok(), "the subscription outlives the observer role");
     quorum.shutdown().await;
 }
 
 #[tokio::test]
-async fn a_directory_that_names_no_voters_is_not_started() {
+async fn fails_to_start_without_a_voter_set() {
     let dir = tempfile::tempdir().unwrap();
     let settings = QuorumSettings { metadata_dir: dir.path().join("empty"), ..formatted(dir.path()) };
     let refused = start(&settings, |_| {}).await.err();

@@ -1,4 +1,4 @@
-//! openraft's view of our types.
+//! The type configuration for openraft, and conversions to and from its types.
 
 use std::fmt;
 
@@ -17,20 +17,20 @@ pub struct Voter {
     pub id: BrokerId,
     /// The id of its metadata directory; zero in a static quorum.
     pub directory_id: Uuid,
-    /// Where it is reached.
+    /// The endpoints of its controller listeners.
     pub endpoints: Vec<VoterEndpoint>,
 }
 
 impl Voter {
-    /// Where it is reached by who speaks what its listener of this name does: while listeners are changed, a voter has
-    /// several. Files name none, and then it is the only one.
+    /// Returns the endpoint for the listener with this name. A voter has several while listeners are being migrated.
+    /// Falls back to the first endpoint, because a static voter has only one, without a name.
     pub fn endpoint(&self, listener: &str) -> Option<&VoterEndpoint> {
         let named = self.endpoints.iter().find(|at| at.listener.eq_ignore_ascii_case(listener));
         named.or_else(|| self.endpoints.first())
     }
 }
 
-/// [`Voter`] as a member's data: openraft wants it to be serializable.
+/// A [`Voter`] as openraft's node data, which must be serializable.
 #[derive(Clone, Debug, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct Member {
     directory_id: u128,
@@ -53,12 +53,12 @@ impl Member {
     }
 }
 
-/// One record: the value of the metadata log and its timestamp.
+/// One record of the metadata log: its value and timestamp.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Value {
     pub(super) timestamp: i64,
     pub(super) bytes: Vec<u8>,
-    /// Whether it is a KRaftVersion control record: for those who read the log, not for the image.
+    /// Whether it is a KRaftVersion control record, which is for readers of the log and is not applied to the image.
     pub(super) is_kraft_version: bool,
 }
 
@@ -75,7 +75,7 @@ impl fmt::Display for Value {
 }
 
 openraft::declare_raft_types!(
-    /// Term and node ids are Kafka's epochs and ids; one leader a term, as Kafka has it.
+    /// Terms and node ids are Kafka's leader epochs and node ids. As in Kafka, a term has one leader.
     pub Types:
         D = Value,
         R = (),
@@ -112,26 +112,26 @@ pub(super) fn membership_of(voters: &[Voter]) -> Membership {
     Membership::from(nodes)
 }
 
-/// The level of `kraft.version`: voters that are named by files, not by the log, have no directories.
+/// Returns the `kraft.version` level of a membership. Static voters have no directory ids.
 pub(super) fn kraft_version_of(membership: &Membership) -> i16 {
     let voters = voters_of(membership);
     i16::from(!voters.is_empty() && voters.iter().all(|voter| !voter.directory_id.is_zero()))
 }
 
-/// Who votes: those whom the log has named for good, else those whom this node's files name. A snapshot names the latter
-/// too, as they were when it was written, and they may have moved since.
+/// Returns the effective voter set: that of the log if it is dynamic, otherwise the static one from the config. A
+/// snapshot may also list static voters, but their endpoints may have changed since it was written.
 pub(super) fn voters_by(log: Membership, files: &Membership) -> Membership {
     let stand_in_files = kraft_version_of(&log) == 0 && files.voter_ids().next().is_some();
     if stand_in_files { files.clone() } else { log }
 }
 
-/// Whether a vote that was given to the directory `given` is that of `own`: it is lost with its disk (KIP-853). Voters
-/// that files name have no directories.
+/// Returns whether a voter's directory id `given` matches this node's `own`. A voter's identity is lost with its
+/// directory (KIP-853). Static voters have no directory id and match any.
 pub(super) fn is_vote_of(given: Uuid, own: Uuid) -> bool {
     given.is_zero() || given == own
 }
 
-/// Whether this very node, with the disk that it has, is among the voters.
+/// Returns whether this node, with its current directory id, is in the voter set.
 pub(super) fn has_vote(voters: &[Voter], settings: &QuorumSettings) -> bool {
     voters.iter().any(|voter| voter.id == settings.node_id && is_vote_of(voter.directory_id, settings.directory_id))
 }

@@ -1,4 +1,4 @@
-//! `quorum-state`: the epoch and the vote that this node must not forget.
+//! The `quorum-state` file, which stores this node's epoch and vote durably.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -8,7 +8,7 @@ use logbus_log::LogError;
 use logbus_log::files::{write_atomically, write_over};
 use logbus_model::{BrokerId, LeaderEpoch, Uuid};
 
-/// The file's name, in the directory of the metadata log.
+/// The file name, in the directory of the metadata log.
 const QUORUM_STATE: &str = "quorum-state";
 
 #[derive(Debug)]
@@ -58,13 +58,13 @@ impl VoteFile {
         Ok(())
     }
 
-    /// Remembers an epoch in which this node follows without a vote, unless it knows a later one. It may vote again one
-    /// day, and a vote from before what stands in its log is not believed.
+    /// Stores the epoch of the leader that this observer follows, unless a later epoch is stored. The node may become a
+    /// voter again, and a stored vote that is older than the log is rejected.
     pub(super) fn follow(&mut self, leader: Option<BrokerId>, epoch: LeaderEpoch) -> Result<(), LogError> {
         if epoch.get() <= self.vote.map_or(-1, |vote| vote.leader_id.term) {
             return Ok(());
         }
-        // Without a leader: as in a file that names none.
+        // Without a leader, store the same vote as for a file that has no leader.
         let own = Vote::new(epoch.get(), self.node_id);
         self.save(&leader.map_or(own, |leader| Vote::new_committed(epoch.get(), leader.get())))
     }
@@ -84,7 +84,7 @@ fn parse(path: &Path, bytes: &[u8], node_id: i32) -> Result<Vote, LogError> {
     let json: serde_json::Value = serde_json::from_slice(bytes).map_err(|e| corrupt(path, e.to_string()))?;
     let number = |name: &str| {
         let value = json.get(name).and_then(serde_json::Value::as_i64).and_then(|n| i32::try_from(n).ok());
-        value.ok_or_else(|| corrupt(path, format!("`{name}` is missing or no number")))
+        value.ok_or_else(|| corrupt(path, format!("`{name}` is missing or is not a number")))
     };
     let (leader, epoch, voted) = (number("leaderId")?, number("leaderEpoch")?, number("votedId")?);
     if epoch < 0 {
@@ -93,7 +93,7 @@ fn parse(path: &Path, bytes: &[u8], node_id: i32) -> Result<Vote, LogError> {
     Ok(match (leader, voted) {
         (leader, _) if leader >= 0 => Vote::new_committed(epoch, leader),
         (_, voted) if voted >= 0 => Vote::new(epoch, voted),
-        // An epoch without a vote: counting it as our own costs at most one election that we do not support.
+        // An epoch without a vote. Treating it as a vote for this node costs at most its vote in one election.
         _ => Vote::new(epoch, node_id),
     })
 }
@@ -103,7 +103,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_vote_that_was_written_over_a_longer_one_is_read() {
+    fn reads_a_vote_written_in_place_over_a_longer_one() {
         let dir = tempfile::tempdir().unwrap();
         let mut file = VoteFile::open(dir.path(), 1, Uuid(1000)).unwrap();
         file.save(&Vote::new(1_000_000, 1)).unwrap();
@@ -113,7 +113,7 @@ mod tests {
     }
 
     #[test]
-    fn a_vote_is_remembered_in_kafkas_form() {
+    fn stores_the_vote_in_kafkas_format() {
         let dir = tempfile::tempdir().unwrap();
         let mut file = VoteFile::open(dir.path(), 1, Uuid(1000)).unwrap();
         assert_eq!(file.vote(), None);
@@ -133,7 +133,7 @@ mod tests {
     }
 
     #[test]
-    fn an_epoch_that_is_followed_is_remembered_and_never_an_earlier_one() {
+    fn stores_a_followed_epoch_only_if_it_is_newer() {
         let dir = tempfile::tempdir().unwrap();
         let mut file = VoteFile::open(dir.path(), 1, Uuid(1000)).unwrap();
         file.save(&Vote::new(3, 1)).unwrap();
@@ -141,13 +141,13 @@ mod tests {
             file.follow(Some(BrokerId(leader)), LeaderEpoch(epoch)).unwrap();
             VoteFile::open(dir.path(), 1, Uuid(1000)).unwrap().vote()
         };
-        assert_eq!(follow(2, 3), Some(Vote::new(3, 1)), "a vote that was given stays given");
+        assert_eq!(follow(2, 3), Some(Vote::new(3, 1)), "an existing vote is kept");
         assert_eq!(follow(2, 4), Some(Vote::new_committed(4, 2)));
         assert_eq!(follow(3, 2), Some(Vote::new_committed(4, 2)));
     }
 
     #[test]
-    fn kafkas_own_files_are_read_and_broken_ones_refused() {
+    fn reads_kafkas_files_and_rejects_corrupt_ones() {
         let dir = tempfile::tempdir().unwrap();
         let write = |text: &str| fs::write(dir.path().join(QUORUM_STATE), text).unwrap();
         write(

@@ -1,4 +1,4 @@
-//! Voters come and go, one at a time (KIP-853).
+//! Changes to the voter set, one voter at a time (KIP-853).
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -16,34 +16,34 @@ use logbus_wire::schema::Message as _;
 /// A voter that responded within this time counts as live.
 const LIVE_WITHIN: Duration = Duration::from_secs(2);
 
-/// A change of the set of voters.
+/// A change to the voter set.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum VoterChange {
-    /// A node that follows the log already gets a vote.
+    /// Adds an observer that is already replicating the log as a voter.
     Add(Voter),
-    /// A voter loses its vote.
+    /// Removes a voter.
     Remove {
         /// Its node id.
         id: BrokerId,
         /// The id of its metadata directory.
         directory_id: Uuid,
     },
-    /// A voter is reached elsewhere; one that files name tells of its directory.
+    /// Updates a voter's endpoints. A static voter uses it to report its directory id.
     Update(Voter),
-    /// From now on the log names the voters that files have named so far (kraft.version 1).
+    /// Writes the static voter set to the log, which upgrades the quorum to kraft.version 1.
     Name {
-        /// Only say whether that can be.
+        /// Whether to validate the upgrade without performing it.
         dry_run: bool,
     },
 }
 
-/// Why the voters stay as they are.
+/// The reason that a voter change was rejected.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{message}")]
 pub struct VoterRefusal {
-    /// The error on the wire.
+    /// The error code for the response.
     pub code: ErrorCode,
-    /// The reason.
+    /// The error message.
     pub message: String,
 }
 
@@ -83,21 +83,21 @@ pub(super) fn validate(
     Ok((stored, voters))
 }
 
-/// The voters that files name, as the log will name them: `told` has what they have said of themselves.
+/// Returns the static voters with the directory ids and endpoints that they have reported.
 ///
 /// # Errors
-/// [`VoterRefusal`] while one of them was not heard of.
+/// [`VoterRefusal`] if a voter has not reported yet.
 pub(super) fn named(voters: &[Voter], told: &BTreeMap<BrokerId, Voter>) -> Result<Vec<Voter>, VoterRefusal> {
     let find = |voter: &Voter| {
         told.get(&voter.id).cloned().ok_or_else(|| {
-            let text = format!("Voter {} has not told this leader yet which directory its log is in.", voter.id);
+            let text = format!("Voter {} has not reported its directory id to the leader yet.", voter.id);
             VoterRefusal::new(ErrorCode::InvalidUpdateVersion, text)
         })
     };
     voters.iter().map(find).collect()
 }
 
-/// Has the voters named by the log, where files have named them so far: a KRaftVersion and a KRaftVoters record.
+/// Upgrades a static voter set to a dynamic one by writing a KRaftVersion and a KRaftVoters record.
 pub(super) async fn name(
     raft: &Raft<Types, StateMachine>,
     told: &BTreeMap<BrokerId, Voter>,
@@ -119,7 +119,7 @@ pub(super) async fn name(
     append(raft, &stored, &voters).await
 }
 
-/// The membership, if no change of it is under way.
+/// Returns the current membership, or an error while a change to it is uncommitted.
 fn settled(raft: &Raft<Types, StateMachine>) -> Result<StoredMembership, VoterRefusal> {
     let stored = raft.metrics().borrow_watched().membership_config.clone();
     let committed = raft.metrics().borrow_watched().committed_membership_config.clone();
@@ -139,7 +139,7 @@ pub(super) async fn append(
     let last_membership_log_id = *stored.log_id();
     let unchanged = Precondition::LastMembershipLogId { last_membership_log_id };
     let next = membership_of(voters);
-    // Either way one entry: the engine has who votes changed by the one, and where they are by the other.
+    // Both calls write one entry. The Raft engine has one call to change endpoints and another to change the voter set.
     let appended = if next.voter_ids().eq(stored.membership().voter_ids()) {
         let nodes = next.nodes().map(|(id, member)| (*id, member.clone())).collect();
         raft.change_membership_if(ChangeMembers::SetNodes(nodes), true, [unchanged]).await
@@ -158,12 +158,12 @@ mod tests {
     }
 
     #[test]
-    fn voters_that_files_name_are_named_by_the_log_once_all_have_told_of_their_directories() {
+    fn static_voters_are_upgraded_once_all_have_reported_their_directory_ids() {
         let standing = [1, 2].map(|id| Voter { directory_id: Uuid::ZERO, ..voter(id) });
         let mut told = BTreeMap::from([(BrokerId(1), voter(1)), (BrokerId(9), voter(9))]);
         let refusal = named(&standing, &told).unwrap_err();
         assert_eq!(refusal.code, ErrorCode::InvalidUpdateVersion);
-        assert!(refusal.message.starts_with("Voter 2 has not told"), "{}", refusal.message);
+        assert!(refusal.message.starts_with("Voter 2 has not reported"), "{}", refusal.message);
         told.insert(BrokerId(2), voter(2));
         assert_eq!(named(&standing, &told), Ok(vec![voter(1), voter(2)]));
     }

@@ -1,4 +1,4 @@
-//! How fast addresses may connect (`connection_creation_rate` of `ip` entities).
+//! Connection rate quotas for IP addresses (`connection_creation_rate` of `ip` entities).
 
 use std::collections::HashMap;
 use std::net::IpAddr;
@@ -14,10 +14,10 @@ use logbus_state::metadata::MetadataImage;
 use logbus_state::quotas::{Span, Window};
 
 const KEY: &str = "connection_creation_rate";
-/// With so many addresses, those that were quiet are looked for.
+/// Minimum number of tracked addresses at which idle ones are evicted.
 const MANY: usize = 1_024;
 
-/// The address that a quota names: by itself, or as a host.
+/// Resolves the entity name of a quota, which is an IP address or a host name.
 pub async fn address_of(host: &str) -> Option<IpAddr> {
     if let Ok(address) = host.parse::<IpAddr>() {
         return Some(address.to_canonical());
@@ -25,14 +25,14 @@ pub async fn address_of(host: &str) -> Option<IpAddr> {
     Some(lookup_host((host, 0)).await.ok()?.next()?.ip().to_canonical())
 }
 
-/// Connections a second.
+/// The quotas in connections per second.
 #[derive(Clone, Debug, Default)]
 struct Rates {
     named: HashMap<IpAddr, f64>,
     others: Option<f64>,
 }
 
-/// What addresses may do, and did.
+/// The connection rate quotas and recent usage of IP addresses.
 #[derive(Debug)]
 pub struct Addresses {
     span: Span,
@@ -43,17 +43,17 @@ pub struct Addresses {
 #[derive(Debug, Default)]
 struct Seen {
     windows: HashMap<IpAddr, Window>,
-    /// The number of them at which those that were quiet go.
+    /// The number of tracked addresses that triggers the next eviction.
     full: usize,
 }
 
 impl Addresses {
-    /// All may connect as fast as they like.
+    /// Creates an instance without quotas.
     pub fn new(span: Span) -> Addresses {
         Addresses { span, rates: ArcSwap::default(), seen: Mutex::default() }
     }
 
-    /// Puts the quotas of an image in force; those of hosts that have to be looked up a moment later.
+    /// Applies the quotas of an image. Quotas for host names apply once the names are resolved.
     pub fn update(self: &Arc<Self>, image: &MetadataImage) {
         let (mut rates, mut hosts) = (Rates::default(), Vec::new());
         for (entity, values) in image.quotas() {
@@ -74,19 +74,19 @@ impl Addresses {
         }
     }
 
-    /// Adds hosts to the rates, unless there are others by now.
+    /// Resolves host names and adds their quotas, unless the quotas were replaced in the meantime.
     async fn add_hosts(self: Arc<Self>, rates: Arc<Rates>, hosts: Vec<(String, f64)>) {
         let mut more = Rates::clone(&rates);
         for (host, rate) in hosts {
             match address_of(&host).await {
                 Some(address) => drop(more.named.insert(address, rate)),
-                None => tracing::warn!(host, "a quota of connections holds nobody: its host has no address"),
+                None => tracing::warn!(host, "ignoring a connection rate quota because its host name does not resolve"),
             }
         }
         self.rates.compare_and_swap(&rates, Arc::new(more));
     }
 
-    /// An address connects. If that is too fast, gives how long the connection is kept waiting before it is closed.
+    /// Records a new connection. If it exceeds the quota, returns how long to hold the connection before closing it.
     pub fn turn_away(&self, address: IpAddr) -> Option<Duration> {
         let rates = self.rates.load();
         if rates.others.is_none() && rates.named.is_empty() {
@@ -110,7 +110,7 @@ impl Addresses {
         if wait <= 0 {
             return None;
         }
-        // It does not come in, and does not count.
+        // A rejected connection does not count against the quota.
         window.add(span, -1.0, now);
         Some(Duration::from_millis(wait.unsigned_abs()))
     }
@@ -121,7 +121,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_address_that_connects_too_fast_is_turned_away_until_it_slows_down() {
+    fn rejects_connections_until_the_rate_drops() {
         let (addresses, now) = (Addresses::new(Span::new(11, 1)), TimestampMs(0));
         let [one, other] = ["10.0.0.1", "10.0.0.2"].map(|text| text.parse::<IpAddr>().unwrap());
         assert!((0..20).all(|_| addresses.count(one, 2.0, now).is_none()));
@@ -129,14 +129,14 @@ mod tests {
         assert_eq!(
             addresses.count(one, 2.0, now),
             Some(Duration::from_millis(500)),
-            "who was turned away is not counted"
+            "rejected connections are not counted"
         );
         assert!(addresses.count(other, 2.0, now).is_none());
         assert!(addresses.count(one, 2.0, now + 12_000).is_none());
     }
 
     #[test]
-    fn addresses_that_were_quiet_are_forgotten() {
+    fn evicts_idle_addresses() {
         let addresses = Addresses::new(Span::new(2, 1));
         for i in 0..10_000u32 {
             addresses.count(IpAddr::from(i.to_be_bytes()), 1.0, TimestampMs(i64::from(i)));
@@ -145,7 +145,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn addresses_are_named_by_themselves() {
+    async fn parses_ip_addresses_without_a_lookup() {
         assert_eq!(address_of("::ffff:127.0.0.1").await, Some([127, 0, 0, 1].into()));
         assert_eq!(address_of("").await, None);
     }

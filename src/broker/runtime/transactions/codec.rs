@@ -1,4 +1,4 @@
-//! The machine's records as Kafka 4 writes them to `__transaction_state`, and back (`TransactionLog`).
+//! Encoding and decoding of `__transaction_state` records, as Kafka 4 writes them (`TransactionLog`).
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -12,9 +12,9 @@ use logbus_wire::codec::{DecodeError, Reader};
 use logbus_wire::records::transaction::{PartitionsSchema, TransactionLogKey, TransactionLogValue};
 use logbus_wire::schema::Message;
 
-/// The type of a key.
+/// The key type of a transaction record.
 const KEY: i16 = 0;
-/// The version that values are written in: the first with the ids that a producer had before and will have.
+/// The version that values are written at: the first with the previous and next producer ids.
 const VALUE: i16 = 1;
 
 fn tagged(tag: i16, message: &impl Message, version: i16) -> Bytes {
@@ -70,7 +70,7 @@ fn decode(value: &[u8]) -> Result<Transaction, DecodeError> {
     let version = input.i16()?;
     let value = TransactionLogValue::read(&mut input, version)?;
     let status = value.transaction_status;
-    let unknown = || DecodeError::Unknown(format!("{status} is no state of a transaction"));
+    let unknown = || DecodeError::Unknown(format!("unknown transaction state {status}"));
     let status = Status::from_code(status).ok_or_else(unknown)?;
     let partitions = value.transaction_partitions.unwrap_or_default().into_iter().flat_map(|topic| {
         let name: Arc<str> = topic.topic.into();
@@ -138,7 +138,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_written_is_read() {
+    fn records_round_trip() {
         let empty = Transaction { status: Status::Empty, partitions: [].into(), ..open() };
         for value in [Some(open()), Some(empty), None] {
             let record = Record { id: "id".into(), value };

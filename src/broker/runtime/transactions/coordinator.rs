@@ -1,4 +1,4 @@
-//! The transaction coordinator of this broker: what is asked of it, in the machine's words.
+//! This broker's transaction coordinator, which converts requests to state machine commands.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -31,7 +31,7 @@ fn rules(config: &BrokerConfig, level: Level) -> TransactionConfig {
 }
 
 impl TransactionCoordinator {
-    /// A coordinator that leads no partition yet.
+    /// Creates a coordinator that does not lead any partition yet.
     pub fn new(log: Arc<dyn CoordinatorLog>, config: &BrokerConfig) -> TransactionCoordinator {
         let settings = EngineSettings {
             write_timeout: Duration::from_millis(u64::try_from(config.request_timeout_ms()).unwrap_or(0)),
@@ -41,37 +41,38 @@ impl TransactionCoordinator {
         TransactionCoordinator(Engine::new(log, rules(config, Level(0)), settings))
     }
 
-    /// What runs the transactions.
+    /// Returns the engine that runs the transaction state machines.
     pub const fn engine(&self) -> &Engine<Shard> {
         &self.0
     }
 
-    /// Follows the cluster's `transaction.version`.
+    /// Applies the cluster's `transaction.version`.
     pub fn set_level(&self, config: &BrokerConfig, level: i16) {
         if self.0.config().level != Level(level) {
             self.0.configure(rules(config, Level(level)));
         }
     }
 
-    /// A producer begins; `None` asks to come again with a producer id that nobody has.
+    /// Handles InitProducerId. `None` means that the caller must retry with a newly allocated producer id.
     ///
     /// # Errors
-    /// What the producer is told.
+    /// The error code for the producer.
     pub async fn init(&self, init: Init) -> Result<Option<Producer>, ErrorCode> {
         let id = Arc::clone(&init.id);
         producer(self.0.write(&id, Command::Init(init)).await?)
     }
 
-    /// A transaction ends: who the producer is from then on; `None` as for [`TransactionCoordinator::init`].
+    /// Handles EndTxn, and returns the producer id and epoch to use from then on. `None` has the same meaning as in
+    /// [`TransactionCoordinator::init`].
     ///
     /// # Errors
-    /// What the producer is told.
+    /// The error code for the producer.
     pub async fn end(&self, end: End) -> Result<Option<Producer>, ErrorCode> {
         let id = Arc::clone(&end.id);
         producer(self.0.write(&id, Command::End(end)).await?)
     }
 
-    /// Partitions join a transaction.
+    /// Adds partitions to a transaction.
     pub async fn add_partitions(&self, add: AddPartitions) -> ErrorCode {
         let id = Arc::clone(&add.id);
         match self.0.write(&id, Command::AddPartitions(add)).await {
@@ -80,7 +81,7 @@ impl TransactionCoordinator {
         }
     }
 
-    /// Whether partitions belong to a transaction: a code for each, in order.
+    /// Verifies that partitions belong to a transaction, and returns one error code per partition, in order.
     pub async fn verify(&self, verify: Verify) -> Vec<ErrorCode> {
         let (id, count) = (Arc::clone(&verify.id), verify.partitions.len());
         match self.0.submit(&id, Command::Verify(verify)).await {
@@ -90,19 +91,19 @@ impl TransactionCoordinator {
         }
     }
 
-    /// What is known of a transactional id.
+    /// Returns the state of a transactional id.
     ///
     /// # Errors
-    /// Where this broker is not its coordinator, or not yet; TRANSACTIONAL_ID_NOT_FOUND.
+    /// TRANSACTIONAL_ID_NOT_FOUND, or an error if this broker is not its coordinator or is still loading.
     pub fn describe(&self, id: &str) -> Result<Transaction, ErrorCode> {
         let known = self.0.shard(id)?.read(|machine| machine.transaction(id).cloned())?;
         known.ok_or(ErrorCode::TransactionalIdNotFound)
     }
 
-    /// Everything that this broker coordinates.
+    /// Returns every transaction that this broker coordinates.
     ///
     /// # Errors
-    /// COORDINATOR_LOAD_IN_PROGRESS while a partition is missing from the answer.
+    /// COORDINATOR_LOAD_IN_PROGRESS while any partition is loading.
     pub fn list(&self) -> Result<Vec<(Arc<str>, Transaction)>, ErrorCode> {
         let (loading, shards) = self.0.live_shards();
         if loading {
@@ -110,7 +111,7 @@ impl TransactionCoordinator {
         }
         let mut all = Vec::new();
         for shard in shards {
-            // A shard that just ended has nothing to list here.
+            // A shard that has just stopped has no transactions on this broker.
             let _ = shard.read(|machine| {
                 all.extend(machine.transactions().map(|(id, transaction)| (Arc::clone(id), transaction.clone())));
             });

@@ -20,11 +20,11 @@ use logbus_wire::messages::write_txn_markers::{
 #[cfg(test)]
 mod tests;
 
-/// Pauses between two tries: a leader that is elected is there soon, one that is down may be so for long.
+/// Exponential backoff between attempts. A leader election finishes quickly, but a broker may be down for a long time.
 const FIRST_PAUSE: Duration = Duration::from_millis(5);
 const LONGEST_PAUSE: Duration = Duration::from_secs(1);
 
-/// The way to the leaders of partitions.
+/// Access to the leaders of partitions.
 trait Leaders: Clone + Send + Sync + 'static {
     /// Returns the leader, [`BrokerId::NONE`] if there is none at present, or `None` if the partition was deleted.
     fn leader_of(&self, partition: &Partition) -> Option<BrokerId>;
@@ -58,7 +58,7 @@ impl Leaders for Weak<Broker> {
     }
 }
 
-/// Has markers written for all that a coordinator decides, until it leads no more.
+/// Writes the markers for every transaction that a coordinator shard commits or aborts, until it loses leadership.
 pub async fn end_decided(broker: Weak<Broker>, shard: Arc<LiveShard<Shard>>) {
     run(broker, shard).await;
 }
@@ -115,7 +115,7 @@ async fn send_markers(
         let mut by_leader: BTreeMap<BrokerId, Vec<Partition>> = BTreeMap::new();
         for partition in mem::take(&mut unsent) {
             match leaders.leader_of(&partition) {
-                // The topic is gone, and with it what was written.
+                // The topic was deleted along with its records, so it needs no marker.
                 None => {}
                 Some(BrokerId::NONE) => unsent.push(partition),
                 Some(leader) => by_leader.entry(leader).or_default().push(partition),

@@ -1,4 +1,4 @@
-//! Markers that end transactions in the partitions that this broker leads (WriteTxnMarkers).
+//! Writes transaction markers to the partitions that this broker leads (WriteTxnMarkers).
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -17,7 +17,7 @@ use logbus_wire::messages::write_txn_markers::{
     WriteTxnMarkersRequest, WriteTxnMarkersResponse,
 };
 
-/// Writes markers, all side by side, and resolves when each is committed or refused.
+/// Writes all markers concurrently, and resolves when each is committed or rejected.
 pub async fn write_markers(broker: &Arc<Broker>, request: WriteTxnMarkersRequest) -> WriteTxnMarkersResponse {
     let markers = join_all(request.markers.into_iter().map(|marker| write(broker, marker))).await;
     WriteTxnMarkersResponse { markers }
@@ -53,7 +53,7 @@ async fn end_in(
     end: EndTxnMarker,
 ) -> Result<(), ErrorCode> {
     if topic == OFFSETS_TOPIC {
-        // Its coordinator must learn which offsets count.
+        // Go through the group coordinator, which must apply or discard the transaction's offsets.
         return broker.groups.end_transaction(index, transaction, end).await.map_err(|code| match code {
             ErrorCode::NotCoordinator | ErrorCode::CoordinatorLoadInProgress | ErrorCode::CoordinatorNotAvailable => {
                 ErrorCode::NotLeaderOrFollower

@@ -1,5 +1,5 @@
-//! Before the first batch of a transaction is taken, its coordinator is asked whether the partition belongs to it, or has it
-//! join (KIP-890).
+//! Transaction verification (KIP-890). Before a partition accepts the first batch of a transaction, the coordinator
+//! verifies that the partition belongs to the transaction, or adds it.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -15,22 +15,22 @@ use logbus_wire::messages::add_partitions_to_txn::{
     AddPartitionsToTxnRequest, AddPartitionsToTxnTopic, AddPartitionsToTxnTransaction,
 };
 
-/// The first pause after which a coordinator that still ends the last transaction is asked again.
+/// Initial backoff before retrying while the coordinator is still completing the previous transaction.
 const FIRST_PAUSE: Duration = Duration::from_millis(1);
 
-/// Who writes in a transaction.
+/// The transactional producer to verify.
 #[derive(Clone, Debug)]
 pub struct Asker {
     /// The transactional id.
     pub id: Arc<str>,
     /// The producer.
     pub producer: Producer,
-    /// Partitions join by what is written to them: the producer does not name them before.
+    /// Whether partitions are added implicitly by producing to them, without AddPartitionsToTxn from the client.
     pub joins: bool,
 }
 
-/// Asks the coordinator for its word: for each partition, in order, the ticket under which the first batch is taken there, or
-/// why none is; no ticket where the transaction is open by now.
+/// Verifies the transaction with its coordinator. Returns, for each partition in order, the ticket that admits the
+/// first batch or an error. There is no ticket if the transaction is already open in the partition.
 pub async fn vouch(
     broker: &Arc<Broker>,
     asker: &Asker,
@@ -48,7 +48,7 @@ pub async fn vouch(
         let tickets: Vec<_> = partitions.iter().map(|partition| partition.needs_word_for(id, epoch)).collect();
         let codes = ask(broker, asker, &names).await;
         let told = partitions.iter().zip(tickets).zip(codes).map(|((partition, ticket), code)| match (ticket, code) {
-            // The marker of the last transaction came while its coordinator was asked, and took the ticket with it.
+            // The previous transaction's marker arrived during verification and invalidated the ticket.
             (Ok(Some(ticket)), ErrorCode::None) if !partition.admits(id, epoch, ticket) => {
                 Err(ErrorCode::ConcurrentTransactions)
             }

@@ -34,14 +34,14 @@ impl<M: Persisted> LiveShard<M> {
             while let Some(mut batch) = batches.pop_front() {
                 let result = match failed {
                     None => self.append(&mut batch, &mut batches).await,
-                    // What was decided after a write that failed may rest on it: it fails as well.
+                    // Later writes may depend on the one that failed, so they fail too.
                     Some(error) => Err(error),
                 };
                 // Later writes do not depend on the transactional offsets of a producer.
                 if let (None, Err(error)) = (batch.transaction(), result) {
                     failed = Some(error);
                     let (topic, partition, error) = (M::TOPIC, self.partition, error.name());
-                    tracing::warn!(topic, partition, error, "a coordinator could not write to its log");
+                    tracing::warn!(topic, partition, error, "coordinator failed to write to its partition");
                 }
                 self.finish(batch.then, result);
                 self.finished.send_modify(|done| *done += batch.ends);
@@ -133,7 +133,7 @@ impl<M: Persisted> LiveShard<M> {
                     let replies = machine.end_transaction(producer, marker.committed, now);
                     state.release(replies);
                 }
-                // Who asked may have gone, and comes again then.
+                // The caller may be gone, in which case it retries.
                 let _ = done.send(result);
             }
         }

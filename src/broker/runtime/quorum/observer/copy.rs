@@ -1,4 +1,4 @@
-//! This node's copy of the metadata log: segments, snapshots, and the image of what is committed.
+//! An observer's local metadata log: its segments, snapshots and the image of the committed records.
 
 use std::fmt::Display;
 use std::fs::File;
@@ -23,26 +23,26 @@ use logbus_state::metadata::{MetadataImage, MetadataLoader};
 use logbus_wire::batch::{BatchHeader, batches, validate_crc};
 use logbus_wire::records::metadata::MetadataRecord;
 
-/// Bytes of the log that are applied at a time.
+/// Number of log bytes applied at a time.
 const APPLY_BYTES: usize = 1 << 20;
 
-/// The copy. Its records above the high watermark may yet be cut.
+/// An observer's metadata log. Records above the high watermark may still be truncated.
 pub(super) struct Copy {
     log: Log,
     dir: PathBuf,
     loader: MetadataLoader,
     publish: Publish,
-    /// The epoch that is followed, for the day on which this node gets a vote.
+    /// The epoch of the leader being followed, stored in case this node becomes a voter.
     vote: VoteFile,
     members: Membership,
-    /// The voters that files name.
+    /// The static voter set from the config.
     static_voters: Membership,
     tell_voters: watch::Sender<Option<Vec<Voter>>>,
     last_timestamp: TimestampMs,
-    /// First offset that is not in the image.
+    /// The first offset that is not applied to the image.
     applied: Offset,
     high_watermark: Offset,
-    /// The newest snapshot, behind which the log begins.
+    /// The latest snapshot. The log starts at its end offset.
     snapshot: Option<CheckpointName>,
     snapshot_check: SnapshotCheck,
     bytes_since_snapshot: u64,
@@ -52,7 +52,7 @@ pub(super) struct Copy {
 
 impl std::fmt::Debug for Copy {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("Copy").field("applied", &self.applied).finish_non_exhaustive()
+        f.debug_struct("LocalLog").field("applied", &self.applied).finish_non_exhaustive()
     }
 }
 
@@ -61,8 +61,7 @@ fn corrupt(dir: &std::path::Path, reason: impl std::fmt::Display) -> LogError {
 }
 
 impl Copy {
-    /// Opens the copy that stands on the disk. What is committed in it is not known before the leader says so; the
-    /// snapshot is.
+    /// Opens the log on disk. Only the snapshot is known to be committed until the leader reports its high watermark.
     pub(super) fn open(settings: &QuorumSettings, publish: Publish) -> Result<(Copy, MetadataImage), QuorumError> {
         let dir = settings.metadata_dir.join(METADATA_DIR);
         let newest = checkpoints_in(&dir)?.pop().filter(|(name, _)| name.end > Offset::ZERO);
@@ -105,7 +104,7 @@ impl Copy {
         Ok((copy, image))
     }
 
-    /// Who votes by what is committed, and every change of it.
+    /// Subscribes to the committed voter set.
     pub(super) fn voters(&self) -> watch::Receiver<Option<Vec<Voter>>> {
         self.tell_voters.subscribe()
     }
@@ -115,7 +114,7 @@ impl Copy {
         self.tell_voters.send_if_modified(|before| before.replace(voters.clone()).as_ref() != Some(&voters));
     }
 
-    /// Where the copy ends, and the epoch of its last record.
+    /// Returns the log end offset and the epoch of the last record.
     pub(super) fn end(&self) -> (Offset, LeaderEpoch) {
         let end = self.log.end_offset();
         let of_snapshot = self.snapshot.filter(|name| name.end == end).map(|name| name.epoch);
@@ -123,19 +122,19 @@ impl Copy {
         (end, last.or(of_snapshot).unwrap_or(LeaderEpoch::NONE))
     }
 
-    /// First offset that is not known to be committed.
+    /// Returns the first offset that is not known to be committed.
     pub(super) fn high_watermark(&self) -> Offset {
         self.high_watermark
     }
 
-    /// Remembers the epoch of the leader that is followed; to be called before anything of that epoch is written.
+    /// Stores the leader and its epoch. Must be called before any record of that epoch is written.
     pub(super) fn follow(&mut self, leader: Option<BrokerId>, epoch: LeaderEpoch) -> Result<(), LogError> {
         self.vote.follow(leader, epoch)
     }
 
-    /// Appends what is new in batches that the leader sent; one that is cut short at the end is left out.
+    /// Appends the new records in the leader's batches. A partial batch at the end is ignored.
     pub(super) fn append(&mut self, raw: &Bytes) -> Result<(), LogError> {
-        let refused = |e: &dyn Display| corrupt(&self.dir, format!("from the leader: {e}"));
+        let refused = |e: &dyn Display| corrupt(&self.dir, format!("invalid records from the leader: {e}"));
         let mut next = self.log.end_offset();
         let raw = starting_at(raw, next).map_err(|e| refused(&e))?;
         let mut new = Vec::new();
@@ -143,8 +142,8 @@ impl Copy {
             let Ok((_, bytes)) = batch else { break };
             let header = validate_crc(bytes).map_err(|e| refused(&e))?;
             if header.base_offset != next {
-                // Nothing is left out of this log: what is missed here would be missed for good.
-                return Err(refused(&format!("offset {} stands where {next} belongs", header.base_offset)));
+                // The metadata log has no gaps, and records skipped here would never be fetched again.
+                return Err(refused(&format!("expected offset {next}, got {}", header.base_offset)));
             }
             next = header.next_offset();
             new.push(BatchToAppend { header, bytes });
@@ -159,7 +158,7 @@ impl Copy {
         })
     }
 
-    /// Cuts what the leader does not have: everything from `end` on, and nothing that is committed.
+    /// Truncates the records that the leader does not have, from `end` on. Never truncates committed records.
     pub(super) fn truncate(&mut self, epoch: LeaderEpoch, end: Offset) -> Result<(), LogError> {
         let (own_epoch, own_end) = self.log.end_offset_for_epoch(epoch);
         let to = if own_epoch == epoch { own_end.min(end) } else { own_end.max(self.log.start_offset()) };
@@ -167,14 +166,14 @@ impl Copy {
             let applied = self.applied;
             return Err(corrupt(
                 &self.dir,
-                format!("the leader's log diverges at {to}, below {applied}, which is applied"),
+                format!("the leader's log diverges at offset {to}, below the applied offset {applied}"),
             ));
         }
-        tracing::info!(offset = to.get(), "cutting the metadata log where the leader's differs");
+        tracing::info!(offset = to.get(), "truncating the metadata log to where it diverges from the leader's");
         truncation::truncate(&mut self.log, to)
     }
 
-    /// Applies what is committed.
+    /// Advances the high watermark and applies the committed records.
     pub(super) fn commit(&mut self, high_watermark: Offset) -> Result<(), LogError> {
         self.high_watermark = self.high_watermark.max(high_watermark.min(self.log.end_offset()));
         while self.applied < self.high_watermark {
@@ -215,7 +214,7 @@ impl Copy {
             path: self.dir.clone(),
             source,
         })?;
-        // The last batch may be cut short.
+        // The last batch may be partial.
         let whole = batches(&raw).map_while(Result::ok).map(|(_, batch)| batch.len()).sum();
         raw.truncate(whole);
         Ok(raw)
@@ -252,7 +251,7 @@ impl Copy {
         Ok(())
     }
 
-    /// Writes a snapshot of the image, and drops what it makes unnecessary.
+    /// Writes a snapshot of the image, and deletes the data that it supersedes.
     pub(super) fn write_snapshot(&mut self) -> Result<(), LogError> {
         let image = self.loader.stable().clone();
         if image.offset() < Offset::ZERO || self.snapshot.is_some_and(|name| image.offset().next() <= name.end) {
@@ -284,7 +283,7 @@ impl Copy {
         Ok(())
     }
 
-    /// Where a snapshot that is fetched is written until it is whole.
+    /// Creates the temporary file for a snapshot that is being fetched.
     pub(super) fn incoming(&self, name: CheckpointName) -> Result<(PathBuf, File), LogError> {
         segments::remove_parts(&self.dir)?;
         let path = self.dir.join(format!("{}.incoming.part", name.file_name()));
@@ -293,7 +292,7 @@ impl Copy {
         Ok((path, file))
     }
 
-    /// Takes a snapshot that was fetched whole: everything before it is superseded.
+    /// Installs a completely fetched snapshot, which supersedes everything before it.
     pub(super) fn install(&mut self, name: CheckpointName, part: &std::path::Path) -> Result<(), LogError> {
         let path = self.dir.join(name.file_name());
         std::fs::rename(part, &path).map_err(|source| LogError::Io {
@@ -323,7 +322,7 @@ impl Copy {
         self.is_closed
     }
 
-    /// Closes the log in order.
+    /// Closes the log cleanly.
     pub(super) fn close(&mut self) -> Result<(), LogError> {
         self.is_closed = true;
         self.log.checkpoint(TimestampMs::now()).map(drop)
@@ -361,7 +360,7 @@ mod tests {
         Copy::open(&settings(dir), Box::new(|_| {})).unwrap().0
     }
 
-    /// A new topic at each offset.
+    /// Returns entries that each create a topic.
     fn topics(epoch: i32, offsets: std::ops::Range<i64>) -> Vec<Entry> {
         let topic = |offset: i64| {
             let topic_id = Uuid(1_000 + offset as u128);
@@ -372,7 +371,7 @@ mod tests {
         offsets.map(topic).collect()
     }
 
-    /// The same in one batch, as a leader sends it.
+    /// Returns the same entries as one batch, as a leader sends them.
     fn batch(epoch: i32, offsets: std::ops::Range<i64>) -> Bytes {
         let batches = to_batches(&topics(epoch, offsets), 1, &Membership::default(), TimestampMs::NONE).unwrap();
         assert_eq!(batches.len(), 1);
@@ -380,11 +379,11 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_new_leader_whose_batches_are_others_leaves_no_record_out() {
+    async fn no_record_is_skipped_when_a_new_leader_batches_differently() {
         let (home, own) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
         let (mut leader, closer) = LogStore::open(&settings(home.path()), Membership::default()).unwrap();
         leader.append(topics(1, 0..10), IOFlushed::noop()).await.unwrap();
-        // A vote is saved after the appends before it.
+        // Saving a vote waits for the preceding appends.
         leader.save_vote(&Vote::new(1, 4)).await.unwrap();
         let mut copy = open(own.path());
         copy.append(&batch(1, 0..6)).unwrap();
@@ -393,7 +392,11 @@ mod tests {
         let fetch = FollowerFetch { id: BrokerId(4), directory_id: Uuid(4_000), from, last_epoch, most: 1 << 20 };
         let stretch = leader.shared().read_committed(&fetch, Offset(10)).unwrap();
         let Stretch::Batches { bytes, high_watermark, .. } = stretch else { panic!("{stretch:?}") };
-        assert_eq!(BatchHeader::parse(&bytes).unwrap().base_offset, Offset(6), "Kafka's followers take no other");
+        assert_eq!(
+            BatchHeader::parse(&bytes).unwrap().base_offset,
+            Offset(6),
+            "Kafka's followers require the batch to start at the fetch offset"
+        );
         copy.append(&bytes).unwrap();
         copy.commit(high_watermark).unwrap();
         assert_eq!((copy.end().0, copy.loader.stable().topic_count()), (Offset(10), 10));
@@ -401,7 +404,7 @@ mod tests {
     }
 
     #[test]
-    fn a_batch_that_begins_before_the_end_is_taken_from_there_on() {
+    fn appends_only_the_new_part_of_an_overlapping_batch() {
         let dir = tempfile::tempdir().unwrap();
         let mut copy = open(dir.path());
         copy.append(&batch(1, 0..6)).unwrap();
@@ -412,17 +415,17 @@ mod tests {
     }
 
     #[test]
-    fn a_batch_behind_a_gap_is_refused() {
+    fn rejects_a_batch_after_a_gap() {
         let dir = tempfile::tempdir().unwrap();
         let mut copy = open(dir.path());
         copy.append(&batch(1, 0..3)).unwrap();
         let refused = copy.append(&batch(1, 5..8)).unwrap_err().to_string();
-        assert!(refused.contains("offset 5 stands where 3 belongs"), "{refused}");
+        assert!(refused.contains("expected offset 3, got 5"), "{refused}");
         assert_eq!(copy.end().0, Offset(3));
     }
 
     #[test]
-    fn a_node_that_lost_its_vote_can_start_on_what_it_followed_since() {
+    fn former_voter_can_reopen_the_log_it_wrote_as_an_observer() {
         let dir = tempfile::tempdir().unwrap();
         let quorum_dir = dir.path().join(METADATA_DIR);
         std::fs::create_dir_all(&quorum_dir).unwrap();
@@ -445,7 +448,7 @@ mod tests {
         };
         for end in [10, 20] {
             copy.incoming(CheckpointName { end: Offset(end), epoch: LeaderEpoch(1) }).unwrap();
-            assert_eq!(parts(), 1, "the one that is fetched now");
+            assert_eq!(parts(), 1, "only the snapshot being fetched remains");
         }
         drop(copy);
         open(dir.path());

@@ -1,4 +1,5 @@
-//! The talk with the leader of the quorum: who it is, what is new, and snapshots where the log does not reach back.
+//! An observer's requests to the quorum: it finds the leader, fetches new records, and fetches a snapshot if the
+//! leader's log no longer has them.
 
 use std::collections::BTreeMap;
 use std::os::unix::fs::FileExt as _;
@@ -27,19 +28,19 @@ use logbus_wire::messages::fetch_snapshot::{
 const METADATA_TOPIC: &str = "__cluster_metadata";
 /// `MaxFetchWaitMs` of KRaft.
 const MAX_WAIT: Duration = Duration::from_millis(500);
-/// Bytes asked for at a time (`MAX_FETCH_SIZE` of KRaft is 1 MiB; ours are read whole).
+/// Maximum bytes per fetch. KRaft's `MAX_FETCH_SIZE` is 1 MiB, but batches here are read whole.
 const FETCH_BYTES: i32 = 8 << 20;
-/// Bytes of a snapshot asked for at a time.
+/// Maximum bytes per FetchSnapshot request.
 const PIECE_BYTES: i32 = 1 << 20;
-/// Pause after nobody could be asked.
+/// Backoff when no controller or leader is available.
 const PAUSE: Duration = Duration::from_millis(100);
 
-/// What is known of the controllers.
+/// The observer's view of the controllers.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Known {
     leader: Option<BrokerId>,
     epoch: LeaderEpoch,
-    /// Where controllers are.
+    /// The addresses of the controllers.
     addresses: BTreeMap<BrokerId, String>,
 }
 
@@ -50,7 +51,7 @@ impl Known {
     }
 }
 
-/// What others may watch.
+/// Receivers for the fetcher's state.
 pub(super) struct Channels {
     pub(super) known: watch::Receiver<Known>,
     pub(super) leadership: watch::Receiver<Leadership>,
@@ -58,7 +59,7 @@ pub(super) struct Channels {
     pub(super) high_watermark: watch::Receiver<Offset>,
 }
 
-/// The task that follows.
+/// The task that fetches the metadata log.
 pub(super) struct Follower {
     node_id: BrokerId,
     directory_id: Uuid,
@@ -74,11 +75,11 @@ pub(super) struct Follower {
     high_watermark: watch::Sender<Offset>,
 }
 
-/// Why a round with a controller came to nothing.
+/// The reason that a fetch failed.
 enum FollowError {
-    /// The controller, or the way to it: another try, or another controller, may do.
+    /// A controller or network error. A retry or another controller may succeed.
     Remote(String),
-    /// This node's own disk, or what stands on it: it cannot go on.
+    /// A local disk failure or corrupt data, which is fatal.
     Own(LogError),
 }
 
@@ -143,7 +144,7 @@ impl Follower {
         Ok((follower, channels))
     }
 
-    /// Follows until the disk fails or the task is ended.
+    /// Fetches until the disk fails or the task is aborted.
     pub(super) async fn run(mut self) {
         let mut complained = String::new();
         loop {
@@ -151,7 +152,7 @@ impl Follower {
                 Ok(()) => complained.clear(),
                 Err(FollowError::Remote(why)) => {
                     if why != complained {
-                        tracing::warn!("cannot follow the metadata log: {why}");
+                        tracing::warn!("failed to fetch the metadata log: {why}");
                         complained = why;
                     }
                     self.connection = None;
@@ -159,7 +160,7 @@ impl Follower {
                     tokio::time::sleep(PAUSE).await;
                 }
                 Err(FollowError::Own(fault)) => {
-                    self.failure.send_replace(Some(format!("the copy of the metadata log: {fault}")));
+                    self.failure.send_replace(Some(format!("the local metadata log failed: {fault}")));
                     return;
                 }
             }
@@ -189,7 +190,7 @@ impl Follower {
         self.leadership.send_if_modified(|now| now.leader.take().is_some());
     }
 
-    /// Takes what an answer says of the leader, unless it is older than what is known.
+    /// Updates the known leader from a response, unless the response has an older epoch.
     fn learn(&self, response: &FetchResponse, data: &PartitionData) {
         let told = &data.current_leader;
         self.known.send_if_modified(|known| {
@@ -232,14 +233,17 @@ impl Follower {
     async fn round(&mut self) -> Result<(), FollowError> {
         let connection = self.connection().await?;
         let version = connection.versions().pick::<FetchRequest>(17).ok_or_else(|| {
-            FollowError::Remote(format!("{} is no controller: it does not serve Fetch 17", connection.address()))
+            FollowError::Remote(format!(
+                "{} is not a controller: it does not support Fetch version 17",
+                connection.address()
+            ))
         })?;
         let (end, last_epoch) = self.copy.lock().end();
         let request = self.fetch(end, last_epoch);
         let response = connection.send_in(&request, version, self.client.request_timeout).await?;
         let refused = |what: &str, code: i16| {
             FollowError::Remote(format!(
-                "{} refused {what}: {}",
+                "{} rejected {what}: {}",
                 connection.address(),
                 ErrorCode::from_code(code).name()
             ))
@@ -248,12 +252,15 @@ impl Follower {
             return Err(refused("Fetch", response.error_code));
         }
         let Some(data) = response.responses.first().and_then(|topic| topic.partitions.first()) else {
-            return Err(FollowError::Remote(format!("{} answered nothing", connection.address())));
+            return Err(FollowError::Remote(format!(
+                "{} sent a Fetch response without partitions",
+                connection.address()
+            )));
         };
         self.learn(&response, data);
         match ErrorCode::from_code(data.error_code) {
             ErrorCode::None => {}
-            // The answer named the leader, if there is one.
+            // The response named the current leader, if there is one.
             ErrorCode::NotLeaderOrFollower | ErrorCode::FencedLeaderEpoch | ErrorCode::UnknownLeaderEpoch => {
                 self.connection = None;
                 if self.known.borrow().leader.is_none() {
@@ -335,10 +342,13 @@ impl Follower {
             let code = piece.map_or(response.error_code, |p| p.error_code.max(response.error_code));
             let Some(piece) = piece.filter(|_| code == 0) else {
                 let code = ErrorCode::from_code(code).name();
-                return Err(FollowError::Remote(format!("{} refused FetchSnapshot: {code}", connection.address())));
+                return Err(FollowError::Remote(format!("{} rejected FetchSnapshot: {code}", connection.address())));
             };
             if piece.position != position || piece.unaligned_records.is_empty() {
-                return Err(FollowError::Remote(format!("{} sent another piece than asked for", connection.address())));
+                return Err(FollowError::Remote(format!(
+                    "{} sent an empty snapshot chunk or one at the wrong position",
+                    connection.address()
+                )));
             }
             let io = |action, source| LogError::Io { action, path: path.clone(), source };
             file.write_all_at(&piece.unaligned_records, position as u64).map_err(|e| io("write to", e))?;

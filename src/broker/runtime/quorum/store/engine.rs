@@ -1,4 +1,4 @@
-//! The store as openraft asks for it.
+//! openraft's storage traits, implemented for the log store.
 
 use std::fmt::Debug;
 use std::io;
@@ -48,7 +48,7 @@ impl RaftLogReader<Types> for Reader {
     where
         RB: RangeBounds<u64> + Clone + Debug + OptionalSend,
     {
-        // In pieces: a whole command, or a whole log at start, in memory at once would leave the heap at that size.
+        // Stream in chunks. Holding a whole command, or the whole log at startup, would leave the heap at that size.
         let (from, to) = bounds(&range);
         let shared = Arc::clone(&self.shared);
         let pieces = stream::try_unfold(from, move |from| {
@@ -67,7 +67,8 @@ impl RaftLogReader<Types> for Reader {
     }
 
     async fn get_key_log_ids(&mut self, range: RangeInclusive<LogId>) -> Result<Vec<LogId>, io::Error> {
-        // The last id of each leader (`LogIdList::get_key_log_ids`), whatever the trait's own documentation says.
+        // Returns the last id of each leader (`LogIdList::get_key_log_ids`), despite what the trait's documentation
+        // says.
         let inner = self.shared.inner.lock();
         let (first, last) = (*range.start(), *range.end());
         let terms = inner.log.leader_epochs().windows(2);

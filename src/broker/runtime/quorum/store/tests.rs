@@ -46,7 +46,7 @@ async fn read(store: &mut LogStore) -> Vec<Entry> {
 }
 
 #[tokio::test]
-async fn a_cut_through_a_batch_keeps_its_first_part_on_disk() {
+async fn truncating_inside_a_batch_keeps_its_first_records() {
     let dir = tempfile::tempdir().unwrap();
     let (mut store, closer) = open(dir.path());
     store.append(entries(1, 0..10), IOFlushed::noop()).await.unwrap();
@@ -106,7 +106,7 @@ async fn entries_are_streamed_whole_and_in_order_from_disk_and_from_memory() {
 }
 
 #[tokio::test]
-async fn what_was_purged_is_not_given_out() {
+async fn purged_entries_are_not_returned() {
     let dir = tempfile::tempdir().unwrap();
     let (mut store, closer) = open(dir.path());
     store.append(entries(1, 0..10), IOFlushed::noop()).await.unwrap();
@@ -116,7 +116,7 @@ async fn what_was_purged_is_not_given_out() {
 }
 
 #[tokio::test]
-async fn what_is_found_at_the_start_is_on_disk_before_the_engine_counts_on_it() {
+async fn existing_entries_are_synced_on_open() {
     let dir = tempfile::tempdir().unwrap();
     let (mut store, closer) = open(dir.path());
     store.append(entries(1, 0..3), IOFlushed::noop()).await.unwrap();

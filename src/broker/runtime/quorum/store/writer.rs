@@ -1,5 +1,5 @@
 //! The thread that does every write and sync of the metadata log, so that openraft's core task, which also sends and
-//! answers heartbeats, never waits for the disk while it replicates.
+//! handles heartbeats, never waits for the disk while it replicates.
 
 use std::io;
 use std::sync::Arc;
@@ -103,7 +103,7 @@ impl Writer {
                         return Err(fault);
                     }
                     if attempts == 0 {
-                        tracing::warn!("the metadata log waits for room: {fault}");
+                        tracing::warn!("waiting for free disk space to write the metadata log: {fault}");
                     }
                     attempts += 1;
                     self.sync();

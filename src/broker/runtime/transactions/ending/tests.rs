@@ -1,4 +1,4 @@
-//! Markers against scripted partition leaders.
+//! Tests of marker writing against scripted partition leaders.
 
 use parking_lot::Mutex;
 
@@ -87,7 +87,7 @@ async fn until(holds: impl Fn() -> bool) {
             sleep(Duration::from_millis(1)).await;
         }
     };
-    tokio::time::timeout(Duration::from_secs(60), waiting).await.expect("the condition holds in time");
+    tokio::time::timeout(Duration::from_secs(60), waiting).await.expect("timed out waiting for the condition");
 }
 
 /// Partition 0 accepts its marker at the third attempt.
