@@ -277,7 +277,7 @@ mod tests {
             ),
             (
                 vec!["sasl.enabled.mechanisms=PLAIN", &format!("{jaas}=a.PlainLoginModule required user_a=\"secret;")],
-                "cannot parse listener.name.sasl_plaintext.plain.sasl.jaas.config: ",
+                "plain.sasl.jaas.config: a quote is not closed",
             ),
             (
                 vec![
