@@ -1,4 +1,5 @@
-//! What logbus keeps and runs on this machine for its user: local clusters, brokers, links of Kafka's tools, profiles.
+//! State and processes on the user's machine: local clusters, local brokers, links for the Kafka-named tools, and
+//! profiles.
 
 pub mod links;
 pub mod local_brokers;

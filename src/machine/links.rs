@@ -1,4 +1,4 @@
-//! Links under the names of Kafka's tools, all of them to one program.
+//! Symlinks named after Kafka's tools, which all point to one program.
 
 use std::fs;
 use std::io;
@@ -7,31 +7,31 @@ use std::path::{Path, PathBuf};
 
 use serde::Serialize;
 
-/// What stands under a name.
+/// The state of a link's path.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "snake_case")]
 pub enum LinkState {
-    /// Nothing.
+    /// The path does not exist.
     Missing,
-    /// A link to the program.
+    /// A symlink to the program.
     Ours,
-    /// Somebody else's file or link.
+    /// Another file, or a symlink to something else.
     Foreign,
 }
 
-/// One name.
+/// A link and its state.
 #[derive(Clone, Debug, Serialize)]
 pub struct Link {
-    /// Where it is.
+    /// The path of the link.
     pub path: PathBuf,
-    /// What stands there.
+    /// The state of that path.
     pub state: LinkState,
 }
 
-/// Looks at the names in a folder.
+/// Returns the state of each name in a directory.
 ///
 /// # Errors
-/// When the folder cannot be looked into.
+/// If the directory cannot be read.
 pub fn look(folder: &Path, names: &[String], program: &Path) -> io::Result<Vec<Link>> {
     let mut links = Vec::new();
     for name in names {
@@ -52,10 +52,10 @@ fn is_same(link: &Path, program: &Path) -> bool {
     target.is_some() && target == fs::canonicalize(program).ok()
 }
 
-/// Makes a link where there is none.
+/// Creates a missing link.
 ///
 /// # Errors
-/// When the system refuses; it does so too when something stands there by now.
+/// If the symlink cannot be created, including when the path now exists.
 pub fn make(link: &Link, program: &Path) -> io::Result<()> {
     symlink(program, &link.path)
 }

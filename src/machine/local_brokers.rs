@@ -1,6 +1,6 @@
-//! The brokers that this user runs on this machine: what they were started with, and signals to them.
+//! Finds the current user's brokers on this machine, reads their startup options and sends them signals.
 //!
-//! They are found by what the kernel tells of processes in `/proc`, so that one is known that nobody wrote down.
+//! Brokers are discovered through `/proc`, so they need no pid file.
 
 use std::fs;
 use std::io;
@@ -9,46 +9,46 @@ use std::path::{Path, PathBuf};
 
 use logbus_model::{Properties, SortRows as _};
 
-/// Where the kernel tells of processes.
+/// The mount point of procfs.
 pub const PROC: &str = "/proc";
-/// The program, by the name of its file.
+/// The file name of the executable.
 const PROGRAM: &str = "logbus";
-/// The command of it that is a broker.
+/// The subcommand that runs a broker.
 const COMMAND: &str = "broker";
 
-/// A broker that runs here.
+/// A broker running on this machine.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct LocalBroker {
-    /// The process.
+    /// The process ID.
     pub pid: i32,
-    /// What it runs with, as far as one needs it to tell it from others.
+    /// The configs that identify it.
     pub role: Result<Role, UnreadableConfig>,
 }
 
-/// Which node a broker is.
+/// The node ID and roles of a broker.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Role {
-    /// `node.id`, as it is written.
+    /// The raw value of `node.id`.
     pub node_id: String,
-    /// `process.roles`, as it is written.
+    /// The raw value of `process.roles`.
     pub process_roles: String,
 }
 
-/// The file that a broker was started with is not to be had.
+/// The config file that a broker was started with cannot be read.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("cannot read {0}")]
 pub struct UnreadableConfig(pub PathBuf);
 
-/// The brokers of this user, by process id.
+/// Returns the current user's brokers, sorted by process ID.
 ///
 /// # Errors
-/// When `proc` cannot be read, as on systems that have none.
+/// If `proc` cannot be read, for example on a system without procfs.
 pub fn find(proc: &Path) -> io::Result<Vec<LocalBroker>> {
     let user = rustix::process::geteuid().as_raw();
     let mut found = Vec::new();
     for entry in fs::read_dir(proc)? {
         let Some(pid) = entry?.file_name().to_str().and_then(|name| name.parse::<i32>().ok()) else { continue };
-        // A process that ends meanwhile is none of those that run.
+        // A process that exits in the meantime is skipped.
         if let Some(broker) = look_at(&proc.join(pid.to_string()), pid, user) {
             found.push(broker);
         }
@@ -59,7 +59,7 @@ pub fn find(proc: &Path) -> io::Result<Vec<LocalBroker>> {
 
 fn look_at(process: &Path, pid: i32, user: u32) -> Option<LocalBroker> {
     let program = fs::read_link(process.join("exe")).ok()?;
-    // The kernel marks a file that was replaced since.
+    // The kernel adds a suffix if the executable has been replaced.
     let name = program.file_name()?.to_str()?;
     if name.strip_suffix(" (deleted)").unwrap_or(name) != PROGRAM || fs::metadata(process).ok()?.uid() != user {
         return None;
@@ -70,7 +70,7 @@ fn look_at(process: &Path, pid: i32, user: u32) -> Option<LocalBroker> {
     Some(LocalBroker { pid, role: role(options, &process.join("cwd")) })
 }
 
-/// What the options of a broker say, over the file that they name.
+/// Reads the node ID and roles from a broker's options, which override its config file.
 fn role(options: &[String], directory: &Path) -> Result<Role, UnreadableConfig> {
     let mut settings = Properties::new();
     let mut over = Vec::new();
@@ -107,7 +107,7 @@ fn role(options: &[String], directory: &Path) -> Result<Role, UnreadableConfig> 
     })
 }
 
-/// A signal that a name or number stands for: `TERM`, `SIGTERM`, `15`.
+/// Parses a signal name or number, such as `TERM`, `SIGTERM` or `15`.
 pub fn signal(name: &str) -> Option<rustix::process::Signal> {
     use rustix::process::Signal;
     let upper = name.to_ascii_uppercase();
@@ -127,10 +127,10 @@ pub fn signal(name: &str) -> Option<rustix::process::Signal> {
     })
 }
 
-/// Sends a signal to a broker, unless its process is another one by now.
+/// Sends a signal to a broker, unless its process ID now belongs to another program.
 ///
 /// # Errors
-/// When the process is gone, or of another user.
+/// If the process has exited or belongs to another user.
 pub fn send(proc: &Path, broker: &LocalBroker, signal: rustix::process::Signal) -> io::Result<()> {
     let user = rustix::process::geteuid().as_raw();
     let gone = || io::Error::from(rustix::io::Errno::SRCH);
@@ -143,7 +143,7 @@ pub fn send(proc: &Path, broker: &LocalBroker, signal: rustix::process::Signal) 
 mod tests {
     use super::*;
 
-    /// A tree like `/proc` with one process.
+    /// Adds a process to a fake `/proc` tree.
     fn process(proc: &Path, pid: i32, program: &str, words: &[&str]) {
         let at = proc.join(pid.to_string());
         fs::create_dir_all(&at).unwrap();
@@ -153,7 +153,7 @@ mod tests {
     }
 
     #[test]
-    fn brokers_are_told_from_other_processes_and_from_each_other() {
+    fn finds_brokers_and_their_roles_among_other_processes() {
         let directory = tempfile::tempdir().unwrap();
         let proc = directory.path();
         fs::write(proc.join("a.properties"), "node.id = 7\nprocess.roles=broker\n").unwrap();
@@ -176,7 +176,7 @@ mod tests {
     }
 
     #[test]
-    fn a_process_that_is_no_broker_any_more_gets_no_signal() {
+    fn does_not_signal_a_process_that_is_no_longer_a_broker() {
         let directory = tempfile::tempdir().unwrap();
         let broker = LocalBroker { pid: 5, role: Err(UnreadableConfig(PathBuf::new())) };
         let error = send(directory.path(), &broker, rustix::process::Signal::TERM).unwrap_err();

@@ -1,15 +1,15 @@
-//! A cluster of real processes on this machine, for trying, testing and runbooks.
+//! A cluster of real processes on this machine, for experiments, tests and runbooks.
 //!
 //! ```text
-//! DIR/lock                        held while a command changes what runs
-//! DIR/node-1/server.properties    the node's settings, in Kafka's own format, to be edited at will
+//! DIR/lock                        held while a command starts or stops nodes
+//! DIR/node-1/server.properties    the node's configuration, in Kafka's format; the user may edit it
 //! DIR/node-1/data/                log.dirs
-//! DIR/node-1/broker.log           what its process logs, one start after another
-//! DIR/node-1/ready                what its process says on stdout: the ready line
-//! DIR/node-1/pid                  which process that is
+//! DIR/node-1/broker.log           the process's log, appended to across restarts
+//! DIR/node-1/ready                the process's stdout: the ready line
+//! DIR/node-1/pid                  the process ID
 //! ```
 //!
-//! There is no other state: what a node is stands in its `server.properties`, whether it runs in `pid` and `/proc`.
+//! There is no other state. `server.properties` defines a node, and `pid` and `/proc` show whether it is running.
 
 mod error;
 mod layout;

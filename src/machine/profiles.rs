@@ -1,7 +1,8 @@
-//! Named ways to reach clusters: client settings under a name, kept in files of the user's own.
+//! Connection profiles: named client configs, stored in the user's own files.
 //!
-//! A profile is a `.properties` file in `$XDG_CONFIG_HOME/logbus/profiles`; `current` beside that folder names the one in
-//! use. The limits of a profile are settings too, which the client enforces ([`logbus_client::Guard`]).
+//! A profile is a `.properties` file in `$XDG_CONFIG_HOME/logbus/profiles`. The file `current` next to that directory
+//! names the active profile. A profile's restrictions are configs too, which the client enforces
+//! ([`logbus_client::Guard`]).
 
 use std::fs;
 use std::io::{self, Write as _};
@@ -11,51 +12,51 @@ use std::path::{Path, PathBuf};
 use logbus_client::{Guard, Properties};
 use logbus_model::SortRows as _;
 
-/// Why a profile cannot be had.
+/// An error from a profile operation.
 #[derive(Debug, thiserror::Error)]
 pub enum ProfileError {
-    /// There is none of the name.
-    #[error("there is no profile {0}")]
+    /// No profile has this name.
+    #[error("profile {0} does not exist")]
     Unknown(String),
-    /// There is one already.
-    #[error("there is a profile {0} already")]
+    /// A profile with this name already exists.
+    #[error("profile {0} already exists")]
     Exists(String),
-    /// A name that cannot be one of a file.
-    #[error("`{0}` is no name of a profile: letters, digits, `.`, `_` and `-` make one, and the first is no `.`")]
+    /// The name is not a valid file name.
+    #[error("invalid profile name `{0}`: use only letters, digits, `.`, `_` and `-`, and do not start with `.`")]
     Name(String),
-    /// Nowhere to keep profiles.
-    #[error("neither XDG_CONFIG_HOME nor HOME is set, so there is no place for profiles")]
+    /// There is no directory for profiles.
+    #[error("cannot locate the profiles directory: neither XDG_CONFIG_HOME nor HOME is set")]
     Homeless,
-    /// The disk said no.
+    /// An I/O error.
     #[error("cannot {action} {}: {source}", .path.display())]
     File {
-        /// What was tried.
+        /// The attempted action.
         action: &'static str,
-        /// With which file.
+        /// The file.
         path: PathBuf,
-        /// The system's answer.
+        /// The operating system's error.
         source: io::Error,
     },
 }
 
-/// The result of this module.
+/// The result type of this module.
 pub type Result<T, E = ProfileError> = std::result::Result<T, E>;
 
-/// The folder with a user's profiles.
+/// The directory with a user's profiles.
 #[derive(Clone, Debug)]
 pub struct Profiles {
     home: PathBuf,
 }
 
 impl Profiles {
-    /// Those of the user who runs this.
+    /// Returns the current user's profiles.
     pub fn of_user() -> Result<Profiles> {
         let set = |name| std::env::var_os(name).filter(|value| !value.is_empty()).map(PathBuf::from);
         let config = set("XDG_CONFIG_HOME").or_else(|| set("HOME").map(|home| home.join(".config")));
         config.map(|config| Profiles::in_folder(config.join("logbus"))).ok_or(ProfileError::Homeless)
     }
 
-    /// Those of a folder.
+    /// Returns the profiles under a given directory.
     pub fn in_folder(home: PathBuf) -> Profiles {
         Profiles { home }
     }
@@ -75,10 +76,10 @@ impl Profiles {
         }
     }
 
-    /// The names, sorted.
+    /// Returns the profile names, sorted. A missing directory has none.
     ///
     /// # Errors
-    /// When the folder cannot be read; a folder that is not there has none.
+    /// If the directory cannot be read.
     pub fn names(&self) -> Result<Vec<String>> {
         let folder = self.folder();
         let failed = |source| ProfileError::File { action: "read", path: folder.clone(), source };
@@ -95,10 +96,10 @@ impl Profiles {
         Ok(names)
     }
 
-    /// A profile's settings, with its own name among them.
+    /// Loads a profile's configs, and adds its name to them.
     ///
     /// # Errors
-    /// [`ProfileError::Unknown`], or when it cannot be read.
+    /// [`ProfileError::Unknown`], or if it cannot be read.
     pub fn load(&self, name: &str) -> Result<Properties> {
         let path = self.path(name)?;
         let mut properties = match Properties::load(&path) {
@@ -109,10 +110,10 @@ impl Profiles {
         Ok(properties)
     }
 
-    /// Keeps a profile, readable by its owner only.
+    /// Saves a profile, readable only by its owner.
     ///
     /// # Errors
-    /// [`ProfileError::Exists`] unless `replace`, or when it cannot be written.
+    /// [`ProfileError::Exists`] unless `replace` is set, or if it cannot be written.
     pub fn save(&self, name: &str, properties: &Properties, replace: bool) -> Result<()> {
         let path = self.path(name)?;
         if path.exists() && !replace {
@@ -123,10 +124,10 @@ impl Profiles {
         write(&path, &kept.to_text())
     }
 
-    /// Forgets a profile; if it was the one in use, none is.
+    /// Deletes a profile. If it was the active one, no profile is active afterwards.
     ///
     /// # Errors
-    /// [`ProfileError::Unknown`], or when it cannot be removed.
+    /// [`ProfileError::Unknown`], or if it cannot be removed.
     pub fn delete(&self, name: &str) -> Result<()> {
         let path = self.path(name)?;
         match fs::remove_file(&path) {
@@ -136,10 +137,10 @@ impl Profiles {
         if self.current()?.as_deref() == Some(name) { self.choose(None) } else { Ok(()) }
     }
 
-    /// The name of the profile in use.
+    /// Returns the name of the active profile.
     ///
     /// # Errors
-    /// When the file with it cannot be read.
+    /// If the file `current` cannot be read.
     pub fn current(&self) -> Result<Option<String>> {
         let path = self.home.join("current");
         match fs::read_to_string(&path) {
@@ -149,10 +150,10 @@ impl Profiles {
         }
     }
 
-    /// Puts a profile in use, or none.
+    /// Sets or clears the active profile.
     ///
     /// # Errors
-    /// [`ProfileError::Unknown`], or when that cannot be noted.
+    /// [`ProfileError::Unknown`], or if the file `current` cannot be written.
     pub fn choose(&self, name: Option<&str>) -> Result<()> {
         let path = self.home.join("current");
         match name {
@@ -172,7 +173,7 @@ fn is_absent(error: &io::Error) -> bool {
     matches!(error.kind(), io::ErrorKind::NotFound | io::ErrorKind::NotADirectory)
 }
 
-/// Writes a file whole or not at all, for its owner only.
+/// Writes a file atomically, readable only by its owner.
 fn write(path: &Path, text: &str) -> Result<()> {
     let failed = |source| ProfileError::File { action: "write", path: path.to_owned(), source };
     if let Some(folder) = path.parent() {
@@ -181,13 +182,13 @@ fn write(path: &Path, text: &str) -> Result<()> {
     let next = path.with_extension("next");
     let opened = fs::OpenOptions::new().write(true).create(true).truncate(true).mode(0o600).open(&next);
     let mut file = opened.map_err(failed)?;
-    // The mode above counts only for a file that is new.
+    // The mode above only applies to a new file.
     file.set_permissions(fs::Permissions::from_mode(0o600)).map_err(failed)?;
     file.write_all(text.as_bytes()).and_then(|()| file.sync_all()).map_err(failed)?;
     fs::rename(&next, path).map_err(failed)
 }
 
-/// Whether a setting is one that nobody looks over a shoulder at.
+/// Returns whether a config's value is a secret that must not be displayed.
 pub fn is_secret(key: &str) -> bool {
     let key = key.to_ascii_lowercase();
     ["password", "secret", "jaas", "token", "keystore.key"].iter().any(|part| key.contains(part))
@@ -199,7 +200,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn profiles_are_kept_for_their_owner_and_one_is_in_use() {
+    fn profiles_are_saved_privately_selected_and_deleted() {
         let folder = tempfile::tempdir().unwrap();
         let profiles = Profiles::in_folder(folder.path().join("logbus"));
         assert!(profiles.names().unwrap().is_empty() && profiles.current().unwrap().is_none());
@@ -222,7 +223,7 @@ mod tests {
     }
 
     #[test]
-    fn secrets_are_known_by_their_keys() {
+    fn secrets_are_detected_by_key() {
         for key in ["sasl.jaas.config", "ssl.key.password", "ssl.keystore.key"] {
             assert!(is_secret(key), "{key}");
         }

@@ -1,6 +1,6 @@
-//! Reading partition files offline: segments, indexes, producer snapshots and checkpoints, of any message format.
+//! Offline readers for partition files in any message format: segments, indexes, producer snapshots and checkpoints.
 //!
-//! Nothing here prints: the Kafka dialect and the native `dump-log` each give the same facts their own form.
+//! Nothing here prints. `kafka-dump-log` and the native `dump-log` each format the same data in their own way.
 
 mod activity;
 mod batch;
@@ -32,21 +32,22 @@ use std::path::PathBuf;
 
 use logbus_wire::batch::BatchError;
 
-/// What one batch may decompress to. Far above what a broker accepts: an operator wants to see the batch that broke it.
+/// Maximum decompressed size of a batch. It is far above the broker's limit, so that an operator can inspect a batch
+/// that exceeded it.
 pub const DECOMPRESSED_LIMIT: usize = 1 << 30;
 
-/// Why a file could not be read to its end.
+/// An error that stops a file from being read to its end.
 #[derive(Debug, thiserror::Error)]
 pub enum DumpError {
-    /// The file system's answer.
+    /// An I/O error.
     #[error("cannot read {path}: {source}")]
     Io {
         /// The file.
         path: PathBuf,
-        /// What the system said.
+        /// The operating system's error.
         source: std::io::Error,
     },
-    /// The length field of an entry is below any possible message.
+    /// The length field of an entry is smaller than any valid message.
     #[error("Found record size {size} smaller than minimum record overhead (14) in file {path}.")]
     RecordTooSmall {
         /// The length field.
@@ -54,15 +55,15 @@ pub enum DumpError {
         /// The file.
         path: PathBuf,
     },
-    /// A batch that cannot be walked.
+    /// A batch cannot be parsed.
     #[error("the batch at position {position} is not readable: {source}")]
     Batch {
-        /// Where it begins.
+        /// The position of the batch.
         position: u64,
-        /// What is wrong.
+        /// The cause.
         source: BatchError,
     },
-    /// A file whose content contradicts itself; the text is Kafka's.
+    /// A file is inconsistent. The message is Kafka's.
     #[error("{0}")]
     Corrupt(String),
 }

@@ -1,5 +1,5 @@
-//! What a metadata log tells of the past: who led a partition, with which ISR, replicas and settings, and why that
-//! changed; which brokers were there. Offline, from Kafka's files and from ours.
+//! Reconstructs cluster history from a metadata log: changes to partition leaders, ISRs, replicas, configs and brokers,
+//! with their causes. It works offline, on files written by Kafka or logbus.
 
 mod files;
 mod state;
@@ -10,7 +10,7 @@ use serde::Serialize;
 pub use files::{HistoryError, read};
 pub use state::{Broker, History, Partition};
 
-/// What a row is about.
+/// The resource that a change applies to.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Subject {
@@ -36,42 +36,42 @@ pub enum Subject {
 /// One change.
 #[derive(Clone, Debug, Serialize)]
 pub struct Change {
-    /// When, in milliseconds.
+    /// The time of the change, in milliseconds.
     pub time_ms: i64,
     /// The record's offset in the metadata log.
     pub offset: i64,
-    /// The term of the controller that wrote it.
+    /// The epoch of the controller that wrote it.
     pub controller_epoch: i32,
-    /// What it is about.
+    /// The resource that changed.
     #[serde(flatten)]
     pub subject: Subject,
-    /// How the partition is from here on; `None` for what is none, or is gone.
+    /// The partition's state after the change. `None` if the subject is not a partition or was deleted.
     pub partition_state: Option<Partition>,
-    /// How the broker is from here on; `None` for what is none, or is gone.
+    /// The broker's state after the change. `None` if the subject is not a broker or was unregistered.
     pub broker_state: Option<Broker>,
-    /// The setting that changed, and its value; `None` for its default.
+    /// The config that changed and its new value, which is `None` for a reset to the default.
     pub config: Option<(String, Option<String>)>,
-    /// What changed.
+    /// A description of the change.
     pub what: String,
-    /// Why, as far as the records tell; empty if they do not.
+    /// The cause, if the records show one. Otherwise empty.
     pub why: String,
 }
 
-/// What is asked for.
+/// A filter on changes.
 #[derive(Clone, Debug, Default)]
 pub struct Wanted {
-    /// The changes of this topic; of the brokers if there is none.
+    /// The topic whose changes to select. `None` selects broker changes.
     pub topic: Option<String>,
-    /// Of this partition alone.
+    /// The only partition to select.
     pub partition: Option<i32>,
-    /// From this time on, in milliseconds.
+    /// The earliest time, in milliseconds.
     pub from_ms: Option<i64>,
-    /// Up to this time.
+    /// The latest time, in milliseconds.
     pub to_ms: Option<i64>,
 }
 
 impl Wanted {
-    /// Whether a change is asked for.
+    /// Returns whether a change matches.
     pub fn takes(&self, change: &Change) -> bool {
         let in_time =
             self.from_ms.is_none_or(|from| change.time_ms >= from) && self.to_ms.is_none_or(|to| change.time_ms <= to);

@@ -1,5 +1,5 @@
-//! The files of a stopped broker: segments, indexes, the metadata log. Needs no cluster, and changes nothing but what
-//! `reindex` is asked to build anew.
+//! Offline tools for the files of a stopped broker: segments, indexes and the metadata log. They need no cluster, and
+//! only `reindex` writes anything.
 
 pub mod dump;
 pub mod history;

@@ -1,5 +1,5 @@
-//! What a segment of `__cluster_metadata` or a snapshot of it comes to, as a tree to walk: offline, from Kafka's files
-//! and from ours.
+//! Loads a `__cluster_metadata` segment or snapshot into a browsable tree. It works offline, on files written by Kafka
+//! or logbus.
 
 mod complete;
 mod image;
@@ -21,40 +21,40 @@ use logbus_wire::batch::{BatchError, BatchHeader, RecordsIter, compute_crc};
 use logbus_wire::codec::DecodeError;
 use logbus_wire::records::metadata::MetadataRecord;
 
-/// Why a file has no tree.
+/// An error from loading a metadata file.
 #[derive(Debug, thiserror::Error)]
 pub enum TreeError {
-    /// It cannot be read.
+    /// The file cannot be read.
     #[error(transparent)]
     Dump(#[from] DumpError),
-    /// A batch that is damaged.
+    /// A batch is corrupt.
     #[error("the batch at position {position} is damaged: {reason}; `logbus dump-log` shows what is readable")]
     Batch {
-        /// Where it begins in the file.
+        /// Its position in the file.
         position: u64,
-        /// What is wrong.
+        /// The reason.
         reason: String,
     },
-    /// A record that is none of the metadata log's.
+    /// A record is not a valid metadata record.
     #[error("the record at offset {offset} is no record of the metadata log: {source}")]
     Record {
         /// Its offset.
         offset: i64,
-        /// What is wrong.
+        /// The decoding error.
         source: DecodeError,
     },
 }
 
-/// A batch of the metadata log that is no control batch.
+/// A data batch of the metadata log.
 pub struct MetadataBatch {
     /// Its header.
     pub header: BatchHeader,
-    /// Offset, time and record.
+    /// The offset, timestamp and content of each record.
     pub records: Vec<(i64, i64, MetadataRecord)>,
 }
 
 impl MetadataBatch {
-    /// Reads the records of a batch; `None` for a control batch. `broken` says where it stands.
+    /// Reads the records of a batch, or returns `None` for a control batch. `on_error` adds the location to an error.
     pub fn read(
         header: BatchHeader,
         bytes: &[u8],
@@ -77,7 +77,7 @@ impl MetadataBatch {
     }
 }
 
-/// Calls `visit` for every batch of records in a `.log` or `.checkpoint` file. A tail that is not whole is where it ends.
+/// Calls `visit` for every data batch in a `.log` or `.checkpoint` file, stopping at a torn tail.
 pub(crate) fn each_batch(path: &Path, mut visit: impl FnMut(&MetadataBatch)) -> Result<(), TreeError> {
     let mut entries = Entries::open(path)?;
     let mut scratch = Vec::new();
@@ -95,7 +95,7 @@ pub(crate) fn each_batch(path: &Path, mut visit: impl FnMut(&MetadataBatch)) -> 
     Ok(())
 }
 
-/// Reads a `.log` or `.checkpoint` file: `/image`, and `/local` with the versions given.
+/// Loads a `.log` or `.checkpoint` file into `/image`, and puts the given version and commit under `/local`.
 pub fn load(path: &Path, version: &str, commit: &str) -> Result<Node, TreeError> {
     let mut image = Image::default();
     each_batch(path, |batch| {

@@ -1,5 +1,4 @@
-//! Indexes of partitions whose broker is down: held against the batches, and made anew where they are not as they
-//! should be.
+//! Verifies the indexes of a stopped broker's partitions against their batches, and rebuilds the invalid ones.
 
 use std::path::{Path, PathBuf};
 
@@ -9,13 +8,13 @@ use logbus_log::files::{DirLock, FileKind, META_PROPERTIES_FILE};
 use logbus_log::{IndexState, LogError, check_indexes};
 use logbus_model::SortRows as _;
 
-/// Why indexes were not looked at.
+/// An error that prevents indexes from being verified.
 #[derive(Debug, thiserror::Error)]
 pub enum ReindexError {
-    /// A broker has the directory.
-    #[error("{} is locked by a broker that runs", .0.display())]
+    /// A broker holds the lock on the directory.
+    #[error("{} is locked by a running broker", .0.display())]
     Locked(PathBuf),
-    /// The disk.
+    /// A storage error.
     #[error(transparent)]
     Log(#[from] LogError),
 }
@@ -23,7 +22,7 @@ pub enum ReindexError {
 /// One index of one segment.
 #[derive(Clone, Debug, Serialize)]
 pub struct Index {
-    /// The partition's directory, by name.
+    /// The name of the partition's directory.
     pub partition: String,
     /// The base offset of its segment.
     pub segment: i64,
@@ -31,40 +30,40 @@ pub struct Index {
     pub index: &'static str,
     /// The file.
     pub file: PathBuf,
-    /// Entries that were found in it.
+    /// Number of entries in the file.
     pub found: usize,
-    /// Entries that the batches make.
+    /// Number of entries in the rebuilt index.
     pub entries: usize,
     /// `ok`, `missing`, `sparse` or `wrong`.
     pub state: &'static str,
-    /// What is wrong.
+    /// The reason, if the state is `wrong`.
     pub reason: Option<String>,
-    /// Where the segment's batches end before the file does.
+    /// The position of the segment's first invalid batch, if any.
     pub torn_at: Option<u64>,
-    /// Whether it was made anew.
+    /// Whether it was rebuilt.
     pub rebuilt: bool,
 }
 
-/// Keeps brokers out of the data directories of these partitions, as long as it is held.
+/// Locks the log directories of these partitions, so that no broker can use them while the locks are held.
 ///
 /// # Errors
-/// [`ReindexError::Locked`] when one is in already.
+/// [`ReindexError::Locked`] if a broker is already using one.
 pub fn lock(partitions: &[PathBuf]) -> Result<Vec<DirLock>, ReindexError> {
     let whole = |path: &Path| path.canonicalize().unwrap_or_else(|_| path.to_path_buf());
     let mut parents: Vec<PathBuf> =
         partitions.iter().filter_map(|partition| Some(whole(partition).parent()?.to_path_buf())).collect();
     parents.sort_rows();
     parents.dedup();
-    // A copy of a partition that stands by itself is no broker's.
+    // A standalone copy of a partition is not in a log directory, so it needs no lock.
     parents.retain(|dir| dir.join(".lock").exists() || dir.join(META_PROPERTIES_FILE).exists());
     parents.into_iter().map(|dir| DirLock::try_acquire(&dir)?.ok_or(ReindexError::Locked(dir))).collect()
 }
 
-/// Looks at every index of a partition, and makes those anew that are missing, sparse or wrong, unless `look_only`.
+/// Verifies every index of a partition and, unless `dry_run` is set, rebuilds those that are missing, sparse or wrong.
 /// `interval` is `index.interval.bytes`.
 ///
 /// # Errors
-/// [`LogError`] when a file cannot be read or written.
+/// [`LogError`] if a file cannot be read or written.
 pub fn reindex(
     partition: &Path,
     interval: u32,
@@ -78,7 +77,7 @@ pub fn reindex(
         for index in segment.indexes {
             let is_good = index.state == IndexState::Good;
             if index.kind == FileKind::TxnIndex && is_good && index.made == 0 {
-                // It is not there, and need not be.
+                // The segment needs no transaction index.
                 continue;
             }
             if !is_good && !look_only {

@@ -1,4 +1,4 @@
-//! Data directories as they lie on disk, whether or not a broker runs on them.
+//! Inspects log directories on disk, whether or not a broker is using them.
 
 use std::fs;
 use std::io;
@@ -9,7 +9,7 @@ use serde::Serialize;
 use logbus_log::files::MetaProperties;
 use logbus_log::scan_log_dir;
 
-/// A data directory.
+/// A summary of a log directory.
 #[derive(Clone, Debug, Serialize)]
 pub struct DirInfo {
     /// The path.
@@ -20,18 +20,18 @@ pub struct DirInfo {
     pub cluster_id: Option<String>,
     /// The node that it belongs to.
     pub node_id: Option<i32>,
-    /// Its own id.
+    /// The directory ID.
     pub directory_id: Option<String>,
-    /// Partitions with files in it.
+    /// Number of partition directories.
     pub partitions: usize,
-    /// Bytes of those files.
+    /// Total size of their files.
     pub bytes: u64,
 }
 
-/// Looks at a data directory; reads only.
+/// Inspects a log directory without modifying it.
 ///
 /// # Errors
-/// When it cannot be read or its `meta.properties` is damaged.
+/// If it cannot be read or its `meta.properties` is corrupt.
 pub fn info(path: &Path) -> io::Result<DirInfo> {
     if !path.is_dir() {
         let what = format!("{} is not a directory", path.display());
@@ -52,7 +52,7 @@ pub fn info(path: &Path) -> io::Result<DirInfo> {
     })
 }
 
-/// Bytes of the files of one directory; what cannot be read counts as nothing.
+/// Returns the total size of the files in one directory, skipping any that cannot be read.
 fn size_of_files(dir: &Path) -> u64 {
     let entries = fs::read_dir(dir).into_iter().flatten().flatten();
     entries.filter_map(|entry| entry.metadata().ok()).filter(fs::Metadata::is_file).map(|meta| meta.len()).sum()

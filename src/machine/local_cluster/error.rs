@@ -1,92 +1,93 @@
-//! What goes wrong with a local cluster.
+//! Errors of local cluster operations.
 
 use std::io;
 use std::path::{Path, PathBuf};
 
 use logbus_log::storage::FormatError;
+use logbus_model::plural;
 
-/// Why something was not done to a local cluster.
+/// An error from an operation on a local cluster.
 #[derive(Debug, thiserror::Error)]
 pub enum LocalError {
-    /// A file or a directory.
+    /// An I/O error on a file or directory.
     #[error("cannot {action} {}: {source}", .path.display())]
     File {
-        /// What was tried.
+        /// The attempted action.
         action: &'static str,
-        /// With what.
+        /// The file or directory.
         path: PathBuf,
-        /// What the operating system said.
+        /// The operating system's error.
         #[source]
         source: io::Error,
     },
-    /// The directory holds no nodes.
+    /// The directory has no nodes.
     #[error("there is no cluster in {}", .0.display())]
     NoCluster(PathBuf),
-    /// The directory holds nodes already, and the request is for a new cluster.
-    #[error("there is a cluster of {nodes} nodes in {} already", .dir.display())]
+    /// A new cluster was requested, but the directory already has nodes.
+    #[error("a cluster of {} already exists in {}", plural(.nodes, "node"), .dir.display())]
     Exists {
         /// The directory.
         dir: PathBuf,
-        /// How many nodes.
+        /// The number of nodes.
         nodes: usize,
     },
-    /// There is no node of that number.
+    /// No node has the given ID.
     #[error("there is no node {id}: the nodes in {} are {}", .dir.display(), list(.known))]
     NoNode {
-        /// The number.
+        /// The requested ID.
         id: i32,
         /// The cluster's directory.
         dir: PathBuf,
-        /// The numbers that there are.
+        /// The IDs of the existing nodes.
         known: Vec<i32>,
     },
-    /// A settings file lacks something.
+    /// A config file is invalid.
     #[error("{}: {reason}", .path.display())]
     Settings {
         /// The file.
         path: PathBuf,
-        /// What is wrong.
+        /// The reason.
         reason: String,
     },
-    /// Numbers that make no cluster.
+    /// The node count, controller count or ports are invalid.
     #[error("{0}")]
     Plan(String),
-    /// A node's directories.
+    /// A node's directories could not be formatted.
     #[error(transparent)]
     Format(#[from] FormatError),
-    /// Another command is at work on the same cluster.
-    #[error("another command is at work on {}", .0.display())]
+    /// Another command holds the cluster's lock.
+    #[error("another command is using the cluster in {}", .0.display())]
     Busy(PathBuf),
-    /// The process ended instead of becoming ready.
-    #[error("node {id} ended before it was ready ({status})")]
+    /// The process exited before it was ready.
+    #[error("node {id} exited before it was ready ({status})")]
     Ended {
         /// The node.
         id: i32,
-        /// How its process ended.
+        /// The exit status.
         status: String,
-        /// The end of its log.
+        /// The last lines of its log.
         log: Vec<String>,
     },
-    /// The process does not do what it should in time.
+    /// The process did not start or stop in time.
     #[error("node {id} {what} within {}s", .seconds)]
     Late {
         /// The node.
         id: i32,
-        /// What it did not do.
+        /// The failure, such as "did not exit".
         what: &'static str,
-        /// How long it was given.
+        /// The timeout.
         seconds: u64,
-        /// The end of its log.
+        /// The last lines of its log.
         log: Vec<String>,
     },
-    /// A signal that could not be sent.
+    /// A signal could not be sent.
     #[error("cannot signal process {pid} of node {id}: {source}")]
     Signal {
         /// The node.
         id: i32,
         /// Its process.
         pid: u32,
-        /// What the operating system said.
+        /// The operating system's error.
         #[source]
         source: io::Error,
     },
@@ -96,7 +97,7 @@ fn list(ids: &[i32]) -> String {
     ids.iter().map(i32::to_string).collect::<Vec<_>>().join(", ")
 }
 
-/// Names the file and what was tried with it.
+/// Adds the action and the file to an I/O error.
 pub(super) trait At<T> {
     fn at(self, action: &'static str, path: &Path) -> Result<T, LocalError>;
 }

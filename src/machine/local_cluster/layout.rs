@@ -1,4 +1,4 @@
-//! The directory of a local cluster: which nodes there are, and their first format.
+//! The directory layout of a local cluster: lists its nodes and formats their storage.
 
 use std::fs::{self, File, TryLockError};
 use std::path::{Path, PathBuf};
@@ -11,12 +11,12 @@ use logbus_log::files::MetaProperties;
 use logbus_log::storage::{FormatRequest, format_storage};
 use logbus_model::{BrokerId, Properties, SortRows as _, TimestampMs, Uuid};
 
-/// A node's settings file.
+/// The name of a node's config file.
 pub(super) const PROPERTIES: &str = "server.properties";
-/// Names of node directories begin with this.
+/// The prefix of node directory names.
 const NODE: &str = "node-";
 
-/// One node as its settings file tells it.
+/// A node, as defined by its config file.
 #[derive(Clone, Debug)]
 pub struct Node {
     /// `node.id`.
@@ -25,7 +25,7 @@ pub struct Node {
     pub dir: PathBuf,
     /// Whether it serves clients.
     pub is_broker: bool,
-    /// Whether it votes on the metadata.
+    /// Whether it is a voter in the metadata quorum.
     pub is_controller: bool,
     /// `host:port` of its first listener for clients.
     pub kafka: Option<String>,
@@ -37,7 +37,7 @@ pub struct Node {
 }
 
 impl Node {
-    /// Reads a node's settings file.
+    /// Reads a node's config file.
     ///
     /// # Errors
     /// [`LocalError::File`] and [`LocalError::Settings`].
@@ -49,7 +49,7 @@ impl Node {
         let address = |of_controller: bool| {
             let mut listeners = config.listeners().iter();
             let found = listeners.find(|l| config.is_controller_listener(&l.name) == of_controller)?;
-            // The nodes are on this machine: one on every address is on the loopback one too.
+            // The nodes are local, so a wildcard listener is reachable on the loopback address.
             let host = if found.host.is_empty() || found.is_on_every_address() { "127.0.0.1" } else { &found.host };
             Some(logbus_model::address(host, found.port))
         };
@@ -65,39 +65,39 @@ impl Node {
         })
     }
 
-    /// Its settings file.
+    /// Returns the path of its config file.
     pub fn properties(&self) -> PathBuf {
         self.dir.join(PROPERTIES)
     }
 
-    /// Where its process logs.
+    /// Returns the path of its log file.
     pub fn log(&self) -> PathBuf {
         self.dir.join("broker.log")
     }
 
-    /// Where its process says that it is ready.
+    /// Returns the path of the file that receives the ready line.
     pub(super) fn ready(&self) -> PathBuf {
         self.dir.join("ready")
     }
 
-    /// Which process it is.
+    /// Returns the path of its pid file.
     pub(super) fn pid(&self) -> PathBuf {
         self.dir.join("pid")
     }
 }
 
-/// The directory of the node with that number.
+/// Returns the directory of node `id`.
 pub(super) fn node_dir(dir: &Path, id: i32) -> PathBuf {
     dir.join(format!("{NODE}{id}"))
 }
 
-/// The nodes of a cluster in the order of their numbers.
+/// Returns the nodes of a cluster, sorted by ID.
 ///
 /// # Errors
-/// [`LocalError::NoCluster`] when there are none, and whatever is wrong with a node's settings.
+/// [`LocalError::NoCluster`] if there are none, or any error from reading a node's config.
 pub fn nodes(dir: &Path) -> Result<Vec<Node>, LocalError> {
     let mut found = Vec::new();
-    // The first node's settings are written last: without them the others are what a creation left that did not end.
+    // Node 1's config is written last. Without it, any other nodes are left over from an interrupted creation.
     if !node_dir(dir, 1).join(PROPERTIES).exists() {
         return Err(LocalError::NoCluster(dir.to_owned()));
     }
@@ -112,7 +112,7 @@ pub fn nodes(dir: &Path) -> Result<Vec<Node>, LocalError> {
     Ok(found)
 }
 
-/// The nodes with those numbers; all of them when none is given.
+/// Selects the nodes with the given IDs, or all nodes if `ids` is empty.
 pub fn pick(dir: &Path, nodes: Vec<Node>, ids: &[i32]) -> Result<Vec<Node>, LocalError> {
     if let Some(&id) = ids.iter().find(|id| !nodes.iter().any(|node| node.id == **id)) {
         let known = nodes.iter().map(|node| node.id).collect();
@@ -121,11 +121,11 @@ pub fn pick(dir: &Path, nodes: Vec<Node>, ids: &[i32]) -> Result<Vec<Node>, Loca
     Ok(nodes.into_iter().filter(|node| ids.is_empty() || ids.contains(&node.id)).collect())
 }
 
-/// Formats every directory of the nodes that is not formatted, all for one cluster. `bootstrap` are the first records of
-/// a new cluster. A directory that was emptied by hand becomes one of the same cluster again.
+/// Formats all unformatted directories of the nodes with the same cluster ID. A directory that was emptied manually
+/// rejoins the same cluster. `bootstrap` holds the bootstrap records of a new cluster.
 ///
 /// # Errors
-/// [`LocalError::Format`] when a directory cannot be read or written, or belongs to another node or cluster.
+/// [`LocalError::Format`] if a directory cannot be read or written, or belongs to another node or cluster.
 pub fn format(nodes: &[Node], bootstrap: &[Bytes]) -> Result<(), LocalError> {
     let mut cluster_id = None;
     for dir in nodes.iter().flat_map(|node| node.config.log_dirs()) {
@@ -140,7 +140,7 @@ pub fn format(nodes: &[Node], bootstrap: &[Bytes]) -> Result<(), LocalError> {
             log_dirs: &node.config.log_dirs(),
             metadata_dir: &node.config.metadata_log_dir(),
             bootstrap,
-            // Who votes stands in controller.quorum.voters, and not in the log.
+            // The quorum is static: the voters are in controller.quorum.voters, not in the log.
             sole_voter: None,
             ignore_formatted: true,
             now: TimestampMs::now(),
@@ -150,10 +150,10 @@ pub fn format(nodes: &[Node], bootstrap: &[Bytes]) -> Result<(), LocalError> {
     Ok(())
 }
 
-/// Keeps other commands from the cluster until the file is dropped.
+/// Locks the cluster against other commands until the file is dropped.
 ///
 /// # Errors
-/// [`LocalError::Busy`] when another command has it.
+/// [`LocalError::Busy`] if another command holds the lock.
 pub fn lock(dir: &Path) -> Result<File, LocalError> {
     fs::create_dir_all(dir).at("create", dir)?;
     let path = dir.join("lock");

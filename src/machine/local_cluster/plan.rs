@@ -1,4 +1,4 @@
-//! A new local cluster: its ports, its voters, and a settings file a node.
+//! Creates a local cluster: chooses its ports and voters, and writes a config file for each node.
 
 use std::fs;
 use std::net::{Ipv4Addr, TcpListener};
@@ -7,24 +7,26 @@ use std::path::Path;
 use super::error::{At as _, LocalError};
 use super::layout::{Node, PROPERTIES, node_dir, nodes};
 use logbus_model::Properties;
+use logbus_model::plural;
 
-/// A controller port is this far from the node's port for clients, and the admin daemon's as far again.
+/// The distance from a node's client port to its controller port, and from there to its admin port.
 const PORTS_APART: u16 = 100;
-/// More nodes than anyone tries on one machine; also what keeps the ranges of ports apart.
+/// Maximum number of nodes. It is ample for one machine, and keeps the port ranges from overlapping.
 const MAX_NODES: u16 = PORTS_APART;
-/// Voters of a new cluster unless told: more cost every write of metadata, and survive more than one loss.
+/// Default number of voters. More would tolerate more than one failure, but slow down every metadata write.
 const VOTERS: u16 = 3;
 
-/// What to make.
+/// The parameters of a new cluster.
 #[derive(Clone, Debug)]
 pub struct Plan {
-    /// How many nodes, numbered from 1.
+    /// Number of nodes. Their IDs start at 1.
     pub nodes: u16,
-    /// How many of them, from 1 up, vote on the metadata; `None` for three, or one when there are fewer than three nodes.
+    /// Number of nodes, from ID 1 up, that are controllers. `None` means three, or one if there are fewer than three
+    /// nodes.
     pub controllers: Option<u16>,
-    /// The first node's port for clients; those of the others follow. `None` for free ones.
+    /// The first node's client port. The other nodes use the following ports. `None` picks free ports.
     pub base_port: Option<u16>,
-    /// Settings for every node, over those that a local cluster has anyway.
+    /// Configs for every node, which override the defaults of a local cluster.
     pub settings: Vec<(String, String)>,
 }
 
@@ -36,10 +38,10 @@ struct Ports {
     admin: u16,
 }
 
-/// Makes the directories of a new cluster, with settings and without data.
+/// Creates the directories and config files of a new cluster, without data.
 ///
 /// # Errors
-/// [`LocalError::Exists`], [`LocalError::Plan`], and the disk's.
+/// [`LocalError::Exists`], [`LocalError::Plan`] or an I/O error.
 pub fn create(dir: &Path, plan: &Plan) -> Result<Vec<Node>, LocalError> {
     if let Ok(found) = nodes(dir) {
         return Err(LocalError::Exists { dir: dir.to_owned(), nodes: found.len() });
@@ -50,7 +52,7 @@ pub fn create(dir: &Path, plan: &Plan) -> Result<Vec<Node>, LocalError> {
         None => free_ports(plan.nodes).map_err(|e| LocalError::Plan(format!("cannot find free ports: {e}")))?,
     };
     let dir = std::path::absolute(dir).at("find", dir)?;
-    // Backwards: only with the first node's file is it a cluster.
+    // Write node 1 last, because its file marks the cluster as complete.
     for id in (1..=plan.nodes).rev() {
         let home = node_dir(&dir, i32::from(id));
         fs::create_dir_all(&home).at("create", &home)?;
@@ -62,12 +64,12 @@ pub fn create(dir: &Path, plan: &Plan) -> Result<Vec<Node>, LocalError> {
 }
 
 impl Plan {
-    /// So many nodes, and nothing else asked for.
+    /// Creates a plan for `nodes` nodes with default options.
     pub const fn of(nodes: u16) -> Plan {
         Plan { nodes, controllers: None, base_port: None, settings: Vec::new() }
     }
 
-    /// Whether its numbers make a cluster.
+    /// Validates the node count, controller count and ports.
     pub fn check(&self) -> Result<(), LocalError> {
         self.voters()?;
         self.base_port.map_or(Ok(()), |base| fixed_ports(base, self.nodes).map(drop))
@@ -75,12 +77,17 @@ impl Plan {
 
     fn voters(&self) -> Result<u16, LocalError> {
         if self.nodes == 0 || self.nodes > MAX_NODES {
-            return Err(LocalError::Plan(format!("{} nodes: write a number from 1 to {MAX_NODES}", self.nodes)));
+            return Err(LocalError::Plan(format!(
+                "invalid number of nodes {}: must be between 1 and {MAX_NODES}",
+                self.nodes
+            )));
         }
         let voters = self.controllers.unwrap_or(if self.nodes < VOTERS { 1 } else { VOTERS });
         if voters == 0 || voters > self.nodes {
             let nodes = self.nodes;
-            return Err(LocalError::Plan(format!("{voters} controllers among {nodes} nodes: write 1 to {nodes}")));
+            return Err(LocalError::Plan(format!(
+                "invalid number of controllers {voters}: must be between 1 and the number of nodes ({nodes})"
+            )));
         }
         Ok(voters)
     }
@@ -129,7 +136,7 @@ fn settings_of(id: u16, ports: &[Ports], controllers: u16, home: &Path, plan: &P
     text
 }
 
-/// A line as a person would write it; as Java would where that reads back as something else.
+/// Renders a property line without escapes, or with Java's escapes if it would otherwise be parsed differently.
 fn line(name: &str, value: &str) -> String {
     let plain = format!("{name}={value}\n");
     let read = Properties::parse_str(&plain);
@@ -143,11 +150,14 @@ fn fixed_ports(base: u16, nodes: u16) -> Result<Vec<Ports>, LocalError> {
     let all: Option<Vec<Ports>> = (0..nodes).map(of).collect();
     all.filter(|_| base > 0).ok_or_else(|| {
         let last = u16::MAX - 2 * PORTS_APART - nodes + 1;
-        LocalError::Plan(format!("base port {base}: {nodes} nodes need one from 1 to {last}"))
+        LocalError::Plan(format!(
+            "invalid base port {base}: must be between 1 and {last} for {}",
+            plural(nodes, "node")
+        ))
     })
 }
 
-/// Ports that nothing listens on; each is held until all are found, so that no two are the same.
+/// Finds free ports. Each stays bound until all are found, so that they are distinct.
 fn free_ports(nodes: u16) -> std::io::Result<Vec<Ports>> {
     let bind = || TcpListener::bind((Ipv4Addr::LOCALHOST, 0));
     let held = (0..nodes * 3).map(|_| bind()).collect::<std::io::Result<Vec<_>>>()?;
@@ -168,7 +178,7 @@ mod tests {
     }
 
     #[test]
-    fn three_nodes_vote_and_copy_everything_three_times() {
+    fn three_nodes_are_all_voters_with_replication_factor_three() {
         let tmp = tempfile::tempdir().unwrap();
         let made = create(tmp.path(), &plan(3)).unwrap();
         let told: Vec<_> = made.iter().map(|n| (n.id, n.is_controller, n.kafka.clone().unwrap())).collect();
@@ -194,7 +204,7 @@ mod tests {
     }
 
     #[test]
-    fn nodes_past_the_voters_are_brokers_alone() {
+    fn nodes_beyond_the_voters_are_broker_only() {
         let tmp = tempfile::tempdir().unwrap();
         let made = create(tmp.path(), &plan(4)).unwrap();
         let last = &made[3];
@@ -203,7 +213,7 @@ mod tests {
     }
 
     #[test]
-    fn two_nodes_have_one_voter_since_two_would_stop_with_either() {
+    fn two_nodes_have_one_voter_because_two_tolerate_no_failure() {
         let tmp = tempfile::tempdir().unwrap();
         let made = create(tmp.path(), &plan(2)).unwrap();
         assert_eq!(made.iter().filter(|n| n.is_controller).count(), 1);
@@ -211,7 +221,7 @@ mod tests {
     }
 
     #[test]
-    fn settings_of_the_user_win_and_read_back_as_given() {
+    fn user_configs_override_defaults_and_round_trip() {
         let tmp = tempfile::tempdir().unwrap();
         let settings = vec![("min.insync.replicas".to_owned(), "1".to_owned()), ("a".to_owned(), " b\\ü".to_owned())];
         create(tmp.path(), &Plan { settings, ..plan(3) }).unwrap();
@@ -220,14 +230,14 @@ mod tests {
     }
 
     #[test]
-    fn a_cluster_is_not_made_over_another_nor_out_of_nothing() {
+    fn rejects_invalid_plans_and_an_existing_cluster() {
         let tmp = tempfile::tempdir().unwrap();
         let refused = |plan: &Plan| create(tmp.path(), plan).unwrap_err().to_string();
-        assert!(refused(&plan(0)).starts_with("0 nodes: "));
-        assert!(refused(&Plan { controllers: Some(4), ..plan(3) }).starts_with("4 controllers among 3 nodes: "));
-        assert!(refused(&Plan { base_port: Some(65_400), ..plan(3) }).contains("1 to 65333"));
+        assert!(refused(&plan(0)).starts_with("invalid number of nodes 0: "));
+        assert!(refused(&Plan { controllers: Some(4), ..plan(3) }).starts_with("invalid number of controllers 4: "));
+        assert!(refused(&Plan { base_port: Some(65_400), ..plan(3) }).contains("between 1 and 65333"));
         create(tmp.path(), &Plan { base_port: None, ..plan(1) }).unwrap();
-        assert!(refused(&plan(3)).starts_with("there is a cluster of 1 nodes in "));
+        assert!(refused(&plan(3)).starts_with("a cluster of 1 node already exists in "));
     }
 
     #[test]
@@ -239,7 +249,7 @@ mod tests {
     }
 
     #[test]
-    fn the_last_base_port_that_fits_is_the_one_that_is_told() {
+    fn the_reported_maximum_base_port_is_exact() {
         assert_eq!(fixed_ports(65_333, 3).unwrap()[2], Ports { kafka: 65_335, controller: 65_435, admin: 65_535 });
         assert!(fixed_ports(65_334, 3).is_err());
     }

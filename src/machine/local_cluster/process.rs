@@ -1,4 +1,4 @@
-//! The process of a node: started to live on alone, found again by its pid file, and signalled only if it is that one.
+//! A node's process: starts it detached, finds it by its pid file, and verifies its identity before signalling it.
 
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, Read as _, Seek as _, SeekFrom};
@@ -13,28 +13,28 @@ use rustix::process::{Pid, PidfdFlags, pidfd_open, pidfd_send_signal};
 use super::error::{At as _, LocalError};
 use super::layout::Node;
 
-/// How often a process is looked at while something is awaited of it.
+/// The polling interval while waiting for a process.
 const LOOK: Duration = Duration::from_millis(20);
-/// Lines of its log to show when a process did not do what it should.
+/// Number of log lines to show when a process fails to start or stop.
 const LOG_LINES: usize = 8;
-/// How much of the end of a log is read for them.
+/// Number of bytes to read from the end of the log for those lines.
 const LOG_BYTES: u64 = 8192;
-/// What the broker's ready line begins with.
+/// The prefix of the broker's ready line.
 const READY: &str = "logbus ready: ";
 
-/// A node's process that runs.
+/// A node's running process.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Process {
-    /// Its id.
+    /// The process ID.
     pub pid: u32,
-    /// Whether SIGSTOP holds it.
+    /// Whether it is stopped by SIGSTOP.
     pub is_paused: bool,
-    /// When it was started, in clock ticks since the machine was.
+    /// Its start time, in clock ticks since boot.
     start: u64,
 }
 
 impl Process {
-    /// For how long it has been there.
+    /// Returns how long the process has been running.
     pub fn age(&self) -> Option<Duration> {
         let uptime = fs::read_to_string("/proc/uptime").ok()?;
         let up: f64 = uptime.split_whitespace().next()?.parse().ok()?;
@@ -43,15 +43,15 @@ impl Process {
     }
 }
 
-/// A process that was started just now.
+/// A newly started process.
 #[derive(Debug)]
 pub struct Started {
     node: Node,
     child: Child,
 }
 
-/// Starts a node's process from the given binary, in a process group of its own: Ctrl-C in the terminal does not reach
-/// it, and it outlives the command.
+/// Starts a node from `binary` in its own process group, so that it outlives the command and Ctrl-C in the terminal
+/// does not reach it.
 pub fn spawn(node: &Node, binary: &Path) -> Result<Started, LocalError> {
     let log_path = node.log();
     let log = OpenOptions::new().create(true).append(true).open(&log_path).at("open", &log_path)?;
@@ -63,7 +63,7 @@ pub fn spawn(node: &Node, binary: &Path) -> Result<Started, LocalError> {
     let mut child = command.spawn().at("start", binary)?;
     let noted = note(node, child.id());
     if noted.is_err() {
-        // One that no later command could find again must not stay.
+        // Without a pid file no later command could find the process, so kill it.
         let _ = child.kill();
         let _ = child.wait();
     }
@@ -73,7 +73,7 @@ pub fn spawn(node: &Node, binary: &Path) -> Result<Started, LocalError> {
 
 fn note(node: &Node, pid: u32) -> Result<(), LocalError> {
     let path = node.pid();
-    // One that ended at once is told of by those who wait for it.
+    // If it has already exited, the caller that waits for it reports that.
     let Some((_, start)) = stat_of(pid) else { return Ok(()) };
     let boot = boot_id().at("read", Path::new(BOOT_ID))?;
     fs::write(&path, format!("{pid} {start} {boot}\n")).at("write", &path)
@@ -85,27 +85,27 @@ fn boot_id() -> io::Result<String> {
     Ok(fs::read_to_string(BOOT_ID)?.trim().to_owned())
 }
 
-/// State letter and start time of a process; `None` when it is gone, or dead and not yet buried by its parent.
+/// Returns the state letter and start time of a process, or `None` if it has exited or is a zombie.
 fn stat_of(pid: u32) -> Option<(char, u64)> {
     parse_stat(&fs::read_to_string(format!("/proc/{pid}/stat")).ok()?)
 }
 
 fn parse_stat(stat: &str) -> Option<(char, u64)> {
-    // The second field is the command's name, which may hold blanks and parentheses itself.
+    // The second field is the command name, which may itself contain spaces and parentheses.
     let (_, rest) = stat.rsplit_once(')')?;
     let mut fields = rest.split_whitespace();
     let state = fields.next()?.chars().next()?;
     let threads: u64 = fields.nth(16)?.parse().ok()?;
     let start = fields.nth(1)?.parse().ok()?;
-    // The first thread is dead before the others: until they are, the process holds its files and their locks.
+    // The main thread exits before the others. Until they have all exited, the process holds its files and their locks.
     let is_dead = matches!(state, 'Z' | 'X') && threads <= 1;
     (!is_dead).then_some((state, start))
 }
 
-/// The process of a node, if it runs. A process that only has got the same number later is not it.
+/// Returns the node's process if it is running. A later process that reuses the PID does not match.
 ///
 /// # Errors
-/// [`LocalError::File`] when the pid file or `/proc` cannot be read.
+/// [`LocalError::File`] if the pid file or `/proc` cannot be read.
 pub fn process_of(node: &Node) -> Result<Option<Process>, LocalError> {
     let path = node.pid();
     let text = match fs::read_to_string(&path) {
@@ -123,7 +123,7 @@ pub fn process_of(node: &Node) -> Result<Option<Process>, LocalError> {
     Ok(same.map(|(state, _)| Process { pid, is_paused: matches!(state, 'T' | 't'), start }))
 }
 
-/// Sends a signal to a node's process; nothing happens if it has ended meanwhile.
+/// Sends a signal to a node's process. Does nothing if the process has exited.
 pub fn send(node: &Node, process: &Process, signal: Signal) -> Result<(), LocalError> {
     let failed =
         |source: rustix::io::Errno| LocalError::Signal { id: node.id, pid: process.pid, source: source.into() };
@@ -132,7 +132,7 @@ pub fn send(node: &Node, process: &Process, signal: Signal) -> Result<(), LocalE
         Err(rustix::io::Errno::SRCH) => return Ok(()),
         other => other.map_err(failed)?,
     };
-    // The handle stays with one process, so the look at its start time comes after, and holds.
+    // A pidfd always refers to the same process, so checking the start time after opening it is free of races.
     if stat_of(process.pid).is_none_or(|(_, start)| start != process.start) {
         return Ok(());
     }
@@ -142,21 +142,21 @@ pub fn send(node: &Node, process: &Process, signal: Signal) -> Result<(), LocalE
     }
 }
 
-/// Waits until a node's process has ended.
+/// Waits until a node's process has exited.
 pub fn wait_for_end(node: &Node, process: &Process, until: Instant, given: Duration) -> Result<(), LocalError> {
     while stat_of(process.pid).is_some_and(|(_, start)| start == process.start) {
         if Instant::now() >= until {
-            return Err(late(node, "did not end", given));
+            return Err(late(node, "did not exit", given));
         }
         std::thread::sleep(LOOK);
     }
     Ok(())
 }
 
-/// Waits until all of them have said that they are ready.
+/// Waits until all processes have printed their ready line.
 ///
 /// # Errors
-/// [`LocalError::Ended`] when one ends instead, [`LocalError::Late`] when one does neither.
+/// [`LocalError::Ended`] if one exits first, or [`LocalError::Late`] on timeout.
 pub fn wait_until_ready(started: &mut [Started], given: Duration) -> Result<(), LocalError> {
     let until = Instant::now() + given;
     loop {
@@ -190,7 +190,7 @@ fn late(node: &Node, what: &'static str, given: Duration) -> LocalError {
     LocalError::Late { id: node.id, what, seconds: given.as_secs(), log: tail_of_log(node) }
 }
 
-/// The last lines of a node's log; none when it cannot be read.
+/// Returns the last lines of a node's log, or no lines if it cannot be read.
 pub fn tail_of_log(node: &Node) -> Vec<String> {
     let read = || -> io::Result<String> {
         let mut file = File::open(node.log())?;
@@ -215,7 +215,7 @@ mod tests {
     }
 
     #[test]
-    fn the_name_of_a_command_may_hold_anything() {
+    fn parses_stat_with_any_command_name() {
         let stat = "42 (a) R (b)) T 1 2 3 4 5 6 7 8 9 10 11 12 13 14 15 16 17 18 777 20\n";
         assert_eq!(parse_stat(stat), Some(('T', 777)));
         assert_eq!(parse_stat(&stat.replace(" T ", " Z ")), Some(('Z', 777)), "17 threads are left");
@@ -224,7 +224,7 @@ mod tests {
     }
 
     #[test]
-    fn only_the_very_process_is_found_and_signalled() {
+    fn a_reused_pid_is_neither_found_nor_signalled() {
         let tmp = tempfile::tempdir().unwrap();
         let node = a_node(tmp.path());
         assert_eq!(process_of(&node).unwrap(), None);
@@ -233,13 +233,13 @@ mod tests {
         let found = process_of(&node).unwrap().unwrap();
         assert_eq!((found.pid, found.is_paused), (child.id(), false));
 
-        // The same number with another start, as after the number came around again.
+        // The same PID with another start time, as after PID reuse.
         let other = Process { start: found.start + 1, ..found.clone() };
         send(&node, &other, Signal::KILL).unwrap();
-        assert!(process_of(&node).unwrap().is_some(), "it was not meant");
+        assert!(process_of(&node).unwrap().is_some(), "the signal was meant for another process");
         send(&node, &found, Signal::KILL).unwrap();
         wait_for_end(&node, &found, Instant::now() + Duration::from_secs(10), Duration::from_secs(10)).unwrap();
-        assert_eq!(process_of(&node).unwrap(), None, "dead, though not buried");
+        assert_eq!(process_of(&node).unwrap(), None, "a zombie does not count as running");
         child.wait().unwrap();
         send(&node, &found, Signal::KILL).unwrap();
 
@@ -250,7 +250,7 @@ mod tests {
     }
 
     #[test]
-    fn a_process_that_ends_instead_of_getting_ready_is_told_with_its_log() {
+    fn an_early_exit_is_reported_with_the_log() {
         let tmp = tempfile::tempdir().unwrap();
         let node = a_node(tmp.path());
         fs::write(node.log(), (0..20).map(|n| format!("line {n}\n")).collect::<String>()).unwrap();

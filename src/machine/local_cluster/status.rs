@@ -1,4 +1,4 @@
-//! How the nodes of a local cluster are: what their processes do, and what the cluster itself says of them.
+//! The status of a local cluster's nodes, from their processes and from the cluster's metadata.
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -14,51 +14,51 @@ use logbus_wire::messages::describe_quorum::{
     DescribeQuorumResponsePartitionData,
 };
 
-/// Longest time to ask one node anything: a paused one takes connections and answers nothing.
+/// The timeout for a request to one node. A paused node accepts connections but never responds.
 const PATIENCE: std::time::Duration = std::time::Duration::from_secs(2);
 
-/// What a node does.
+/// The state of a node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "snake_case")]
 pub enum NodeState {
-    /// It runs, and the cluster counts on it.
+    /// It is running and serving.
     Ok,
-    /// Its process runs, and the cluster does not count on it (yet, or any more).
+    /// Its process is running, but the cluster does not list it as a live broker.
     NotServing,
-    /// SIGSTOP holds it.
+    /// It is stopped by SIGSTOP.
     Paused,
-    /// No process.
+    /// It has no running process.
     Down,
-    /// It runs, and nobody could be asked how it is.
+    /// It is running, but no node responded to a metadata request.
     Unknown,
 }
 
-/// A node's part in the metadata quorum.
+/// A node's role in the metadata quorum.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "snake_case")]
 pub enum QuorumRole {
     /// The active controller.
     Leader,
-    /// A controller that follows it.
+    /// A standby controller.
     Voter,
-    /// A broker alone.
+    /// A broker-only node.
     Observer,
 }
 
-/// How one node is.
+/// The status of one node.
 #[derive(Clone, Debug, Serialize)]
 pub struct NodeStatus {
     /// `node.id`.
     pub id: i32,
-    /// What it does.
+    /// Its state.
     pub state: NodeState,
-    /// Its process.
+    /// Its process ID.
     pub pid: Option<u32>,
-    /// For how many seconds that has run.
+    /// The uptime of its process, in seconds.
     pub up_seconds: Option<u64>,
-    /// Its part in the metadata quorum; `None` where only the cluster could tell and does not.
+    /// Its role in the metadata quorum, or `None` if the cluster did not report it.
     pub quorum: Option<QuorumRole>,
-    /// Partitions it leads.
+    /// Number of partitions that it leads.
     pub leaders: Option<usize>,
     /// `host:port` for clients.
     pub kafka: Option<String>,
@@ -70,10 +70,10 @@ pub struct NodeStatus {
     pub dir: PathBuf,
 }
 
-/// Looks at every process, and asks the first node that answers what the cluster thinks.
+/// Checks every process, and fetches the cluster's state from the first node that responds.
 ///
 /// # Errors
-/// [`LocalError::File`] when a pid file cannot be read. A cluster that does not answer is no error.
+/// [`LocalError::File`] if a pid file cannot be read. An unreachable cluster is not an error.
 pub async fn status(nodes: &[Node]) -> Result<Vec<NodeStatus>, LocalError> {
     let processes = nodes.iter().map(process_of).collect::<Result<Vec<_>, _>>()?;
     let mut told = None;
@@ -88,10 +88,10 @@ pub async fn status(nodes: &[Node]) -> Result<Vec<NodeStatus>, LocalError> {
     Ok(nodes.iter().zip(processes).map(|(node, process)| judge(node, process, told.as_ref())).collect())
 }
 
-/// What the cluster says of itself.
+/// The state that the cluster reports.
 struct Told {
     metadata: Metadata,
-    /// The active controller, and those who vote.
+    /// The active controller and the voters.
     quorum: Option<(i32, Vec<i32>)>,
     leaders: BTreeMap<i32, usize>,
 }
@@ -122,7 +122,7 @@ fn judge(node: &Node, process: Option<Process>, told: Option<&Told>) -> NodeStat
         (None, _) => NodeState::Down,
         (Some(process), _) if process.is_paused => NodeState::Paused,
         (Some(_), None) => NodeState::Unknown,
-        // A controller alone is in no list of brokers.
+        // A controller-only node is never in the broker list.
         (Some(_), Some(told)) if !node.is_broker || told.metadata.brokers.contains_key(&node.id) => NodeState::Ok,
         (Some(_), Some(_)) => NodeState::NotServing,
     };

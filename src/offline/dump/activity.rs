@@ -1,4 +1,4 @@
-//! Who wrote to a partition, and how its transactions ended: from the headers of its batches alone.
+//! The producers and transactions of a partition, derived from batch headers and markers.
 
 use std::collections::HashMap;
 use std::path::Path;
@@ -9,20 +9,20 @@ use super::{Batch, Control, DECOMPRESSED_LIMIT, DumpError, Entries, Filter, cont
 use logbus_model::SortRows as _;
 use logbus_wire::batch::BatchHeader;
 
-/// What one producer wrote.
+/// The activity of one producer.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct ProducerActivity {
-    /// Its id; -1 for all producers without one.
+    /// The producer ID, or -1 for all producers without one.
     pub producer_id: i64,
-    /// Its newest epoch.
+    /// Its latest epoch.
     pub epoch: i16,
-    /// Its first record or marker.
+    /// Offset of its first record or marker.
     pub first_offset: i64,
-    /// Its last.
+    /// Offset of its last record or marker.
     pub last_offset: i64,
-    /// Records, markers not counted.
+    /// Number of records, excluding markers.
     pub records: u64,
-    /// Batches, markers not counted.
+    /// Number of batches, excluding markers.
     pub batches: u64,
     /// Sequence number of its last record, -1 for none.
     pub last_sequence: i32,
@@ -30,26 +30,26 @@ pub struct ProducerActivity {
     pub committed: u64,
     /// Transactions that were aborted.
     pub aborted: u64,
-    /// Where its open transaction begins.
+    /// First offset of its open transaction.
     pub open_since: Option<i64>,
     /// Largest timestamp, in milliseconds.
     pub last_timestamp: i64,
 }
 
-/// How a transaction stands.
+/// The outcome of a transaction.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(rename_all = "snake_case")]
 pub enum TransactionEnd {
-    /// No marker: readers of committed records wait before it.
+    /// It has no marker yet, which blocks `read_committed` consumers.
     Open,
-    /// By a COMMIT marker.
+    /// It ended with a COMMIT marker.
     Committed,
-    /// By an ABORT marker.
+    /// It ended with an ABORT marker.
     Aborted,
 }
 
 impl TransactionEnd {
-    /// In a word.
+    /// Returns the lower-case name.
     pub const fn name(self) -> &'static str {
         match self {
             TransactionEnd::Open => "open",
@@ -59,7 +59,7 @@ impl TransactionEnd {
     }
 }
 
-/// One transaction of one producer, as far as it is in this partition.
+/// The part of one producer's transaction that is in this partition.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct TransactionActivity {
     /// Its producer.
@@ -68,9 +68,9 @@ pub struct TransactionActivity {
     pub epoch: i16,
     /// How it ended.
     pub state: TransactionEnd,
-    /// Its first record; `None` for a marker whose records are not here.
+    /// Offset of its first record, or `None` if the log has only its marker.
     pub first_offset: Option<i64>,
-    /// Its marker, or its last record while it is open.
+    /// Offset of its marker, or of its last record while it is open.
     pub last_offset: i64,
     /// Records.
     pub records: u64,
@@ -84,7 +84,7 @@ pub struct TransactionActivity {
     pub coordinator_epoch: Option<i32>,
 }
 
-/// The producers and transactions of a partition, batch after batch.
+/// An accumulator for the producers and transactions of a partition.
 #[derive(Debug, Default)]
 pub struct Activity {
     producers: HashMap<i64, ProducerActivity>,
@@ -93,17 +93,17 @@ pub struct Activity {
 }
 
 impl Activity {
-    /// Reads the next segment of the partition. `progress` hears how far it is.
+    /// Reads the next segment of the partition, stopping at a torn tail. `progress` receives the current position.
     ///
     /// # Errors
-    /// When it cannot be read; a tail that is not whole ends it.
+    /// If the segment cannot be read.
     pub fn read(&mut self, path: &Path, filter: &Filter, progress: &mut dyn FnMut(u64)) -> Result<(), DumpError> {
         let mut entries = Entries::open(path)?;
         while let Some((position, bytes)) = entries.next_entry()? {
             progress(position);
             let broken = |source| DumpError::Batch { position, source };
             let batch = Batch::parse(bytes).map_err(broken)?;
-            // Producers of the formats before 2 have no ids.
+            // Formats before magic 2 have no producer IDs.
             let Batch::V2 { header, .. } = &batch else { continue };
             if !filter.may_hold(&batch) {
                 continue;
@@ -198,7 +198,7 @@ impl Activity {
             coordinator_epoch: None,
         });
         self.ended.push(TransactionActivity {
-            // Since KIP-890 the marker has the epoch after the one of its records.
+            // Since KIP-890 the marker's epoch is one higher than that of its records.
             epoch: header.producer_epoch.0,
             state: if committed { TransactionEnd::Committed } else { TransactionEnd::Aborted },
             last_offset: header.base_offset.0,
@@ -208,14 +208,14 @@ impl Activity {
         });
     }
 
-    /// The producers, those with an open transaction first, then by where they began.
+    /// Returns the producers: those with an open transaction first, then by first offset.
     pub fn producers(self) -> Vec<ProducerActivity> {
         let mut all: Vec<_> = self.producers.into_values().collect();
         all.sort_rows_by_key(|p| (p.open_since.is_none(), p.open_since, p.first_offset));
         all
     }
 
-    /// The transactions, the open ones first, then in the order in which they ended.
+    /// Returns the transactions: open ones first, then in the order in which they ended.
     pub fn transactions(self) -> Vec<TransactionActivity> {
         let mut all: Vec<_> = self.open.into_values().collect();
         all.sort_rows_by_key(|t| t.first_offset);
@@ -289,7 +289,7 @@ mod tests {
     }
 
     #[test]
-    fn transactions_are_told_with_their_ends_and_the_open_one_comes_first() {
+    fn lists_transactions_with_their_outcome_and_open_ones_first() {
         let told: Vec<_> = sample()
             .transactions()
             .into_iter()
@@ -302,7 +302,7 @@ mod tests {
     }
 
     #[test]
-    fn producers_are_told_with_all_that_they_wrote() {
+    fn lists_producers_with_their_totals() {
         let told: Vec<_> = sample()
             .producers()
             .into_iter()

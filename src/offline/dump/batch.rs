@@ -1,11 +1,11 @@
-//! One entry of a log, magic 0, 1 or 2, as the facts that a dump shows.
+//! A uniform view of a log entry of magic 0, 1 or 2.
 
 use logbus_model::{Offset, Sequence, TimestampMs};
 use logbus_wire::batch::{BatchError, BatchHeader, Headers, MAGIC_OFFSET, RecordsIter, TimestampType, compute_crc};
 use logbus_wire::compression::Codec;
 use logbus_wire::legacy::LegacyMessage;
 
-/// What a timestamp means, with the case that only magic 0 has.
+/// The timestamp type, including the case of magic 0.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum TimestampKind {
     /// Magic 0 has no timestamps.
@@ -17,7 +17,7 @@ pub enum TimestampKind {
 }
 
 impl TimestampKind {
-    /// As Kafka prints it.
+    /// Returns the name that Kafka prints.
     pub const fn name(self) -> &'static str {
         match self {
             TimestampKind::None => "NoTimestampType",
@@ -68,10 +68,10 @@ pub struct RecordView<'a> {
 }
 
 impl<'a> Batch<'a> {
-    /// Reads an entry.
+    /// Parses an entry.
     ///
     /// # Errors
-    /// [`BatchError`] when it has another magic or lengths that lead outside of it.
+    /// [`BatchError`] if its magic is unknown or a length is out of bounds.
     pub fn parse(bytes: &'a [u8]) -> Result<Batch<'a>, BatchError> {
         match bytes.get(MAGIC_OFFSET) {
             Some(0 | 1) => LegacyMessage::parse(bytes).map(Batch::Legacy),
@@ -79,7 +79,7 @@ impl<'a> Batch<'a> {
         }
     }
 
-    /// The format's number.
+    /// Returns the magic value.
     pub const fn magic(&self) -> i8 {
         match self {
             Batch::V2 { .. } => 2,
@@ -87,7 +87,8 @@ impl<'a> Batch<'a> {
         }
     }
 
-    /// Offset of the first record; before magic 2 only the last one is known without opening a wrapper.
+    /// Returns the offset of the first record. Before magic 2 it returns the last offset, because the first is inside
+    /// the wrapper.
     pub const fn base_offset(&self) -> Offset {
         match self {
             Batch::V2 { header, .. } => header.base_offset,
@@ -95,7 +96,7 @@ impl<'a> Batch<'a> {
         }
     }
 
-    /// Offset of the last record.
+    /// Returns the offset of the last record.
     pub const fn last_offset(&self) -> Offset {
         match self {
             Batch::V2 { header, .. } => header.last_offset(),
@@ -103,7 +104,7 @@ impl<'a> Batch<'a> {
         }
     }
 
-    /// Bytes on disk.
+    /// Returns the size on disk.
     pub const fn size_in_bytes(&self) -> usize {
         match self {
             Batch::V2 { header, .. } => header.size_in_bytes(),
@@ -111,7 +112,7 @@ impl<'a> Batch<'a> {
         }
     }
 
-    /// Largest timestamp.
+    /// Returns the largest timestamp.
     pub const fn max_timestamp(&self) -> TimestampMs {
         match self {
             Batch::V2 { header, .. } => header.max_timestamp,
@@ -119,7 +120,7 @@ impl<'a> Batch<'a> {
         }
     }
 
-    /// What the timestamps mean.
+    /// Returns the timestamp type.
     pub const fn timestamp_kind(&self) -> TimestampKind {
         match self {
             Batch::V2 { header, .. } => TimestampKind::of(header.timestamp_type()),
@@ -128,10 +129,10 @@ impl<'a> Batch<'a> {
         }
     }
 
-    /// The codec.
+    /// Returns the codec.
     ///
     /// # Errors
-    /// When its number means nothing in this format.
+    /// If the codec ID is invalid in this format.
     pub fn codec(&self) -> Result<Codec, BatchError> {
         match self {
             Batch::V2 { header, .. } => header.codec(),
@@ -139,7 +140,7 @@ impl<'a> Batch<'a> {
         }
     }
 
-    /// The stored checksum.
+    /// Returns the stored checksum.
     pub const fn crc(&self) -> u32 {
         match self {
             Batch::V2 { header, .. } => header.crc,
@@ -147,7 +148,7 @@ impl<'a> Batch<'a> {
         }
     }
 
-    /// Whether the bytes match the checksum.
+    /// Returns whether the bytes match the checksum.
     pub fn is_valid(&self) -> bool {
         match self {
             Batch::V2 { header, bytes } => compute_crc(bytes) == header.crc,
@@ -155,7 +156,7 @@ impl<'a> Batch<'a> {
         }
     }
 
-    /// Whether it holds control records.
+    /// Returns whether it is a control batch.
     pub const fn is_control(&self) -> bool {
         match self {
             Batch::V2 { header, .. } => header.is_control(),
@@ -163,11 +164,11 @@ impl<'a> Batch<'a> {
         }
     }
 
-    /// Calls `visit` for each record, in order, until it fails. A compressed body is checked as a whole before the first
-    /// call, as Kafka's reader does.
+    /// Calls `visit` for each record in order, until it fails. As in Kafka, a compressed batch is validated completely
+    /// before the first call.
     ///
     /// # Errors
-    /// `on_error` of the batch's fault, or what `visit` returned.
+    /// The batch's error mapped by `on_error`, or the error from `visit`.
     pub fn each_record<E>(
         &self,
         scratch: &mut Vec<u8>,

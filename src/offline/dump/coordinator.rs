@@ -1,4 +1,4 @@
-//! Records of the topics that coordinators keep their state in, as the JSON that Kafka's tools make of them.
+//! Decodes the records of the coordinators' internal topics to the JSON that Kafka's tools print.
 
 use bytes::Bytes;
 use serde_json::{Map, Value, json};
@@ -24,13 +24,13 @@ pub enum CoordinatorTopic {
     ShareState,
 }
 
-/// The type of a classic group's record.
+/// The record type of a classic group's metadata.
 pub const GROUP_METADATA: i16 = 2;
 
-/// One record.
+/// A decoded coordinator record.
 #[derive(Clone, Debug, PartialEq)]
 pub struct CoordinatorRecord {
-    /// Which kind.
+    /// The record type.
     pub ty: i16,
     /// The fields of its key.
     pub key: Value,
@@ -38,17 +38,18 @@ pub struct CoordinatorRecord {
     pub value: Option<(i16, Value)>,
 }
 
-/// Why a coordinator's record has no words.
+/// An error from decoding a coordinator record.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Unreadable {
-    /// It is of a kind that this build does not know.
+    /// The record type is unknown to this build.
     UnknownType(i16),
-    /// What is wrong, in Kafka's words.
+    /// The record is malformed. The message is Kafka's.
     Broken(String),
 }
 
 impl CoordinatorRecord {
-    /// Reads a record. What consumers said and got in a classic group stays base64 unless `opened`.
+    /// Decodes a record. The subscriptions and assignments of a classic group stay base64 unless `decode_protocol` is
+    /// set.
     pub fn read(
         topic: CoordinatorTopic,
         key: &[u8],
@@ -81,7 +82,7 @@ impl CoordinatorRecord {
         Ok(CoordinatorRecord { ty, key, value: Some((version, value)) })
     }
 
-    /// Key and value in one object, as Kafka's message formatters print them.
+    /// Returns the key and value as one object, as Kafka's message formatters print them.
     pub fn to_json(&self) -> Value {
         let value = match &self.value {
             Some((version, data)) => json!({"version": version, "data": data}),
@@ -91,7 +92,7 @@ impl CoordinatorRecord {
     }
 }
 
-/// States of transactions are printed by name (`TransactionState`), and as they stand where there is none.
+/// Replaces the transaction state with its name (`TransactionState`). An unknown state keeps its number.
 fn transaction(mut value: Value) -> Value {
     const STATES: [&str; 8] = [
         "Empty",
@@ -110,7 +111,7 @@ fn transaction(mut value: Value) -> Value {
     value
 }
 
-/// Keys have one version each; what Kafka calls it is their type.
+/// Decodes a key. Each key schema has one version, and Kafka's version field holds the record type.
 fn key_of<M: Message>(ty: i16, input: &mut Reader) -> Result<Value, Unreadable> {
     M::read(input, 0).map(|key| key.to_json(0)).map_err(|error| broken("key", ty, &error))
 }
@@ -125,7 +126,7 @@ fn json_of<M: Message>(version: i16, input: &mut Reader) -> Result<Value, Unread
 
 fn broken(part: &str, version: i16, error: &DecodeError) -> Unreadable {
     let why = match error {
-        // Java's exception for a number that is cut off has no message.
+        // Java's exception for a truncated number has no message.
         DecodeError::Truncated { .. } => "null".to_owned(),
         DecodeError::Length { len, left, .. } => {
             format!("Error reading byte array of {len} byte(s): only {left} byte(s) available")
@@ -170,7 +171,7 @@ fn offsets_value(ty: i16, version: i16, input: &mut Reader) -> Result<Value, Unr
     }
 }
 
-/// The JSON of a classic group, with what consumers said and got opened up where it can be read.
+/// Returns the JSON of a classic group, with subscriptions and assignments decoded where possible.
 fn group_metadata(group: &GroupMetadataValue, version: i16) -> Value {
     let mut json = group.to_json(version);
     if group.protocol_type != "consumer" {

@@ -1,4 +1,4 @@
-//! What keys and values mean: plain text and numbers, or the records that Kafka keeps in its own topics.
+//! Decoders for keys and values: plain text and numbers, or the records of Kafka's internal topics.
 
 use bytes::Bytes;
 use serde_json::{Value, json};
@@ -14,14 +14,14 @@ use logbus_wire::records::metadata::MetadataRecord;
 use logbus_wire::records::voters::VotersRecord;
 use logbus_wire::schema::Message;
 
-/// How to read keys and values.
+/// A decoder for keys and values.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Decoder {
-    /// As they are.
+    /// Plain keys and values.
     Plain {
-        /// The keys' form.
+        /// The key format.
         key: Plain,
-        /// The values' form.
+        /// The value format.
         value: Plain,
     },
     /// Records of `__consumer_offsets`.
@@ -36,20 +36,20 @@ pub enum Decoder {
     ClusterMetadata,
 }
 
-/// A form of plain bytes.
+/// The format of a plain key or value.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Plain {
-    /// UTF-8; what is not becomes U+FFFD.
+    /// UTF-8. Invalid bytes become U+FFFD.
     Text,
     /// 64-bit big-endian.
     Long,
     /// 32-bit big-endian.
     Integer,
-    /// What Java calls an array of bytes: `[B@` and a number, here one of what is in it.
+    /// Like Java's `byte[].toString()`: `[B@` and a number, which here is a hash of the content.
     Bytes,
 }
 
-/// A record's key and value in words; `None` is nothing to show.
+/// A record's key and value as text. `None` means that there is nothing to show.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Decoded {
     /// The key.
@@ -58,14 +58,14 @@ pub struct Decoded {
     pub payload: Option<String>,
 }
 
-/// What a control record says.
+/// A decoded control record.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Control {
     /// The end of a transaction.
     EndTransaction(EndTxnMarker),
     /// A record of the metadata quorum: its name and body.
     Quorum {
-        /// The name that Kafka's dump gives it.
+        /// The name that `kafka-dump-log` prints.
         name: &'static str,
         /// Its fields.
         body: Value,
@@ -78,11 +78,11 @@ impl Decoder {
     /// UTF-8 keys and values.
     pub const TEXT: Decoder = Decoder::Plain { key: Plain::Text, value: Plain::Text };
 
-    /// Puts a record into words.
+    /// Decodes a record to text.
     ///
     /// # Errors
-    /// The reason why the whole dump cannot go on, in Kafka's words; a record that merely does not parse is described in
-    /// its own place instead.
+    /// Kafka's message, if the whole dump must stop. For a record that merely cannot be parsed, the error text is
+    /// returned in place of its content.
     pub fn decode(self, record: &RecordView<'_>) -> Result<Decoded, String> {
         match self {
             Decoder::Plain { key, value } => Ok(Decoded {
@@ -128,7 +128,7 @@ impl Plain {
     }
 }
 
-/// A coordinator's record as Kafka's dump shows it.
+/// Formats a coordinator record as `kafka-dump-log` does.
 fn coordinator(record: &RecordView<'_>, topic: CoordinatorTopic) -> Result<Decoded, String> {
     let offset = record.offset.0;
     let Some(key) = record.key else {
@@ -162,10 +162,10 @@ fn metadata(record: &RecordView<'_>) -> String {
     }
 }
 
-/// Reads a control record.
+/// Decodes a control record.
 ///
 /// # Errors
-/// When key or body are malformed.
+/// If its key or body is malformed.
 pub fn control_record(record: &RecordView<'_>) -> Result<Control, BatchError> {
     let ty = ControlRecordType::from_key(record.key)?;
     let body = record.value.unwrap_or_default();
@@ -187,14 +187,14 @@ pub fn control_record(record: &RecordView<'_>) -> Result<Control, BatchError> {
     }
 }
 
-/// The first field of every such body is its own version.
+/// Decodes the body of a quorum record, whose first field is its version.
 fn quorum_body<M: Message>(body: &[u8]) -> Result<Value, DecodeError> {
     let bytes = Bytes::copy_from_slice(body);
     let version = Reader::new(bytes.clone()).i16()?;
     Ok(M::read(&mut Reader::new(bytes), version)?.to_json(version))
 }
 
-/// JSON in one line as Jackson writes it: control characters escape to upper-case hex.
+/// Formats JSON on one line as Jackson does, with upper-case hex escapes for control characters.
 pub fn jackson(value: &Value) -> String {
     let text = value.to_string();
     if !text.contains("\\u00") {
@@ -238,7 +238,7 @@ mod tests {
     }
 
     #[test]
-    fn a_commit_reads_as_kafka_prints_it_and_its_tombstone_as_delete() {
+    fn decodes_an_offset_commit_and_its_tombstone_like_kafka() {
         let mut key = vec![0, 1];
         key.extend(OffsetCommitKey { group: "g".into(), topic: "t".into(), partition: 3 }.to_bytes(0));
         let mut value = vec![0, 3];
@@ -256,7 +256,7 @@ mod tests {
     }
 
     #[test]
-    fn what_cannot_be_read_is_said_where_the_key_would_stand() {
+    fn decoding_errors_are_shown_in_place_of_the_key() {
         let unknown = Decoder::Offsets.decode(&record(Some(&[0, 99]), None)).unwrap();
         assert_eq!(unknown.key.as_deref(), Some("Unknown record type 99 at offset 5, skipping."));
         assert_eq!(unknown.payload, None);
@@ -265,7 +265,7 @@ mod tests {
     }
 
     #[test]
-    fn plain_forms() {
+    fn decodes_plain_formats() {
         let numbers = Decoder::Plain { key: Plain::Long, value: Plain::Integer };
         let decoded = numbers.decode(&record(Some(&[0, 0, 0, 0, 0, 0, 1, 0]), Some(&[255, 255, 255, 255]))).unwrap();
         assert_eq!((decoded.key.as_deref(), decoded.payload.as_deref()), (Some("256"), Some("-1")));

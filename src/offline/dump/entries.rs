@@ -1,4 +1,4 @@
-//! The entries of a `.log` or `.checkpoint` file one after another, whatever their message format.
+//! Reads the entries of a `.log` or `.checkpoint` file in order, in any message format.
 
 use std::fs::File;
 use std::os::unix::fs::FileExt;
@@ -7,12 +7,12 @@ use std::path::{Path, PathBuf};
 use super::DumpError;
 use logbus_wire::batch::{LENGTH_OFFSET, LOG_OVERHEAD, MAGIC_OFFSET};
 
-/// Bytes read at a time; a larger entry is read whole.
+/// The read size. A larger entry is read in one piece.
 const CHUNK: usize = 1 << 20;
-/// Body of the smallest message there ever was: magic 0 without key and value.
+/// Body size of the smallest possible message: magic 0 without key or value.
 const SMALLEST_BODY: i32 = 14;
 
-/// A window of a file, read entry by entry. It ends where Kafka's reader ends: at the first entry that is not whole.
+/// A reader for a range of a file. Like Kafka's reader, it stops at the first incomplete entry.
 #[derive(Debug)]
 pub struct Entries {
     file: File,
@@ -28,17 +28,17 @@ impl Entries {
     /// Opens a whole file.
     ///
     /// # Errors
-    /// When it cannot be opened.
+    /// If it cannot be opened.
     pub fn open(path: &Path) -> Result<Entries, DumpError> {
         let file = File::open(path).map_err(DumpError::io(path))?;
         let end = file.metadata().map_err(DumpError::io(path))?.len();
         Ok(Entries { file, path: path.to_path_buf(), start: 0, end, next: 0, buffer: Vec::new(), buffer_at: 0 })
     }
 
-    /// Narrows the window to `size` bytes from `start`, cut at the end of the file, and goes back to its beginning.
+    /// Limits the window to `size` bytes from `start`, clamped to the end of the file, and rewinds to its start.
     ///
     /// # Errors
-    /// When the file's size cannot be read.
+    /// If the file's size cannot be read.
     pub fn window(&mut self, start: u64, size: u64) -> Result<(), DumpError> {
         let len = self.file.metadata().map_err(DumpError::io(&self.path))?.len();
         self.start = start.min(len);
@@ -47,25 +47,25 @@ impl Entries {
         Ok(())
     }
 
-    /// Bytes of the window.
+    /// Returns the size of the window.
     pub const fn len(&self) -> u64 {
         self.end - self.start
     }
 
-    /// Whether the window has no bytes.
+    /// Returns whether the window is empty.
     pub const fn is_empty(&self) -> bool {
         self.len() == 0
     }
 
-    /// Where the next entry begins in the file.
+    /// Returns the file position of the next entry.
     pub const fn position(&self) -> u64 {
         self.next
     }
 
-    /// The next entry: where it begins and its bytes. `None` where no whole entry is left.
+    /// Returns the position and bytes of the next entry, or `None` if no complete entry is left.
     ///
     /// # Errors
-    /// When the file cannot be read, or a length field is below any possible message.
+    /// If the file cannot be read, or a length field is smaller than any valid message.
     pub fn next_entry(&mut self) -> Result<Option<(u64, &[u8])>, DumpError> {
         let at = self.next;
         if at + (MAGIC_OFFSET as u64) + 1 > self.end {
@@ -86,7 +86,7 @@ impl Entries {
         Ok(Some((at, bytes)))
     }
 
-    /// `len` bytes at `at`, which must lie inside the file.
+    /// Returns `len` bytes at `at`. The range must be inside the file.
     fn read(&mut self, at: u64, len: usize) -> Result<&[u8], DumpError> {
         let buffered = at >= self.buffer_at && at + len as u64 <= self.buffer_at + self.buffer.len() as u64;
         if !buffered {
@@ -130,7 +130,7 @@ mod tests {
     }
 
     #[test]
-    fn a_torn_tail_ends_the_walk_and_is_what_is_left() {
+    fn stops_before_a_torn_tail() {
         let mut bytes = [entry(20), entry(2_000_000), entry(30)].concat();
         bytes.truncate(bytes.len() - 1);
         let file = file(&bytes);
@@ -140,7 +140,7 @@ mod tests {
     }
 
     #[test]
-    fn a_window_cuts_like_the_end_of_the_file() {
+    fn the_end_of_a_window_acts_like_the_end_of_the_file() {
         let file = file(&[entry(20), entry(20)].concat());
         let mut entries = Entries::open(file.path()).unwrap();
         entries.window(0, 63).unwrap();

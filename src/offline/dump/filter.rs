@@ -1,18 +1,18 @@
-//! Which batches and records of a log a dump shows: by offset, by time, by key.
+//! Filters the batches and records of a dump by offset, time and key.
 
 use std::ops::RangeInclusive;
 
 use super::{Batch, RecordView, TimestampKind};
 use logbus_java_regex::JavaRegex;
 
-/// Which keys are looked for.
+/// A filter on keys.
 #[derive(Clone, Debug)]
 pub enum KeyMatch {
-    /// This one.
+    /// Exactly this key.
     Exact(Vec<u8>),
-    /// Those that begin so.
+    /// Keys with this prefix.
     Prefix(Vec<u8>),
-    /// Those in which this is found.
+    /// Keys that contain a match of this pattern.
     Pattern(JavaRegex),
 }
 
@@ -27,14 +27,14 @@ impl KeyMatch {
     }
 }
 
-/// What is shown of a log; by default all of it.
+/// A filter on the records of a log. The default matches everything.
 #[derive(Clone, Debug)]
 pub struct Filter {
     /// The offsets.
     pub offsets: RangeInclusive<i64>,
-    /// The timestamps, in milliseconds; `None` for records without one too.
+    /// The timestamp range, in milliseconds. `None` matches all records, including those without a timestamp.
     pub times: Option<RangeInclusive<i64>>,
-    /// The keys; `None` for records without one too.
+    /// The key filter. `None` matches all records, including those without a key.
     pub key: Option<KeyMatch>,
 }
 
@@ -45,9 +45,9 @@ impl Default for Filter {
 }
 
 impl Filter {
-    /// Whether a batch's header leaves it open that a record of it is shown.
+    /// Returns whether a batch may contain a matching record, based on its header.
     pub fn may_hold(&self, batch: &Batch<'_>) -> bool {
-        // Before magic 2 a wrapper does not tell its first offset.
+        // Before magic 2, a wrapper does not expose its first offset.
         let begins_after = matches!(batch, Batch::V2 { .. }) && batch.base_offset().0 > *self.offsets.end();
         if batch.last_offset().0 < *self.offsets.start() || begins_after {
             return false;
@@ -58,12 +58,12 @@ impl Filter {
         self.times.as_ref().is_none_or(|times| batch.max_timestamp().0 >= *times.start())
     }
 
-    /// Whether records decide, so that a batch is shown only with one that is taken.
+    /// Returns whether the filter depends on records, so that a batch is shown only if one of them matches.
     pub const fn asks_records(&self) -> bool {
         self.times.is_some() || self.key.is_some()
     }
 
-    /// Whether a record of the batch is shown.
+    /// Returns whether a record of the batch matches.
     pub fn takes(&self, batch: &Batch<'_>, record: &RecordView<'_>) -> bool {
         let time = match batch.timestamp_kind() {
             TimestampKind::LogAppendTime => batch.max_timestamp().0,
@@ -112,7 +112,7 @@ mod tests {
     }
 
     #[test]
-    fn records_are_taken_by_offset_time_and_key_together() {
+    fn filters_records_by_offset_time_and_key() {
         assert_eq!(shown(&Filter::default()), [10, 11, 12, 13]);
         assert_eq!(shown(&Filter { offsets: 11..=12, ..Filter::default() }), [11, 12]);
         assert_eq!(shown(&Filter { times: Some(150..=250), ..Filter::default() }), [11, 13]);
@@ -124,7 +124,7 @@ mod tests {
     }
 
     #[test]
-    fn a_batch_is_passed_over_by_its_header() {
+    fn skips_a_batch_by_its_header() {
         let bytes = bytes();
         let batch = Batch::parse(&bytes).unwrap();
         for filter in [

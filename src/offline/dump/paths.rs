@@ -1,4 +1,4 @@
-//! What the paths of a dump name: files, directories of partitions, data directories, and patterns of these.
+//! Resolves the paths of a dump: files, partition directories, log directories and glob patterns.
 
 use std::io;
 use std::path::{Component, Path, PathBuf};
@@ -8,10 +8,10 @@ use regex::Regex;
 use logbus_log::files::parse_dir_name;
 use logbus_model::SortRows as _;
 
-/// The `.log` files of a directory with their base offsets, in order.
+/// Returns the `.log` files of a directory with their base offsets, in order.
 ///
 /// # Errors
-/// When it cannot be listed.
+/// If the directory cannot be listed.
 pub fn segments(directory: &Path) -> io::Result<Vec<(PathBuf, i64)>> {
     let mut logs = Vec::new();
     for entry in std::fs::read_dir(directory)? {
@@ -25,10 +25,10 @@ pub fn segments(directory: &Path) -> io::Result<Vec<(PathBuf, i64)>> {
     Ok(logs)
 }
 
-/// The partitions' directories that a directory stands for: itself if it holds segments, or those in it.
+/// Returns the directory itself if it has segments, and otherwise the partition directories in it.
 ///
 /// # Errors
-/// When it cannot be listed.
+/// If the directory cannot be listed.
 pub fn partitions(directory: &Path) -> io::Result<Vec<PathBuf>> {
     if !segments(directory)?.is_empty() {
         return Ok(vec![directory.to_path_buf()]);
@@ -45,11 +45,11 @@ pub fn partitions(directory: &Path) -> io::Result<Vec<PathBuf>> {
     Ok(found.into_iter().map(|(_, _, path)| path).collect())
 }
 
-/// The paths that a pattern with `*`, `?` or `[…]` in its components stands for, in order; a path that is there, or that
-/// has none of these, stands for itself.
+/// Expands a glob pattern with `*`, `?` or `[…]` to the matching paths, sorted. A path that exists or has no wildcards
+/// is returned unchanged.
 ///
 /// # Errors
-/// When a directory cannot be listed, or nothing goes by the pattern.
+/// If a directory cannot be listed, or nothing matches.
 pub fn expand(pattern: &Path) -> io::Result<Vec<PathBuf>> {
     let text = pattern.to_string_lossy();
     if pattern.exists() || !text.contains(['*', '?', '[']) {
@@ -81,12 +81,12 @@ pub fn expand(pattern: &Path) -> io::Result<Vec<PathBuf>> {
     found.retain(|path| path.exists());
     found.sort_rows();
     if found.is_empty() {
-        return Err(io::Error::new(io::ErrorKind::NotFound, "nothing goes by this pattern"));
+        return Err(io::Error::new(io::ErrorKind::NotFound, "no files match this pattern"));
     }
     Ok(found)
 }
 
-/// A component's pattern, if it is one.
+/// Compiles a path component, if it is a glob pattern.
 fn matcher(part: &str) -> Option<Regex> {
     if !part.contains(['*', '?', '[']) {
         return None;
@@ -124,7 +124,7 @@ mod tests {
     }
 
     #[test]
-    fn patterns_name_what_is_there_and_directories_their_partitions() {
+    fn expands_globs_and_lists_partition_directories() {
         let dir = tempfile::tempdir().unwrap();
         for partition in ["a-0", "a-1", "a-10", "b-0", ".hidden-0"] {
             std::fs::create_dir(dir.path().join(partition)).unwrap();
@@ -134,10 +134,10 @@ mod tests {
         assert_eq!(at("a-?").unwrap(), ["a-0", "a-1"]);
         assert_eq!(at("[!a]-*").unwrap(), ["b-0"]);
         assert_eq!(at("*-0/*.log").unwrap(), ["a-0/00000000000000000007.log", "b-0/00000000000000000007.log"]);
-        assert_eq!(at("gone").unwrap(), ["gone"], "to be told by whoever opens it");
+        assert_eq!(at("gone").unwrap(), ["gone"], "a missing path is reported when it is opened");
         assert_eq!(at("c-*").unwrap_err().kind(), io::ErrorKind::NotFound);
         let all = names(partitions(dir.path()).unwrap(), dir.path());
-        assert_eq!(all, [".hidden-0", "a-0", "a-1", "a-10", "b-0"], "in the order of their numbers");
+        assert_eq!(all, [".hidden-0", "a-0", "a-1", "a-10", "b-0"], "sorted by partition number");
         assert_eq!(segments(&dir.path().join("b-0")).unwrap()[0].1, 7);
     }
 }

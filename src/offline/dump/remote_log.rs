@@ -1,4 +1,4 @@
-//! Records of `__remote_log_metadata` in the words of Kafka's objects (`RemoteLogMetadata.toString`).
+//! Formats the records of `__remote_log_metadata` like Kafka's `RemoteLogMetadata.toString`.
 
 use std::collections::BTreeMap;
 
@@ -12,14 +12,14 @@ use logbus_wire::records::remote_log::{
 };
 use logbus_wire::schema::Message;
 
-/// Puts a record's value into words.
+/// Formats a record's value.
 ///
 /// # Errors
-/// Why it is no such record.
+/// The reason why it is not a valid record.
 pub(super) fn words(value: &[u8]) -> Result<String, String> {
     let mut input = Reader::new(Bytes::copy_from_slice(value));
     let mut number = || input.uvarint().map_err(|error| error.to_string());
-    // As Kafka's `AbstractApiMessageSerde` frames them.
+    // The framing is that of Kafka's `AbstractApiMessageSerde`.
     let frame = number()?;
     if frame != 1 {
         return Err(format!(
@@ -128,7 +128,7 @@ fn segment_state(state: i8) -> Result<&'static str, String> {
     }
 }
 
-/// The leader epochs as Java prints a sorted map, after the checks that the objects make of themselves.
+/// Applies the checks of Kafka's constructors, and formats the leader epochs as Java prints a sorted map.
 fn checked(start: i64, end: i64, epochs: &[SegmentLeaderEpochEntry]) -> Result<String, String> {
     if start < 0 {
         return Err(format!("Unexpected start offset = {start}. StartOffset for a remote segment cannot be negative"));

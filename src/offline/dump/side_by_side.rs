@@ -1,21 +1,21 @@
-//! Work on many files at once, whose results come out as if it were done one after another.
+//! Processes many files in parallel and delivers the results in sequential order.
 
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::mpsc::{Receiver, SyncSender, sync_channel};
 
-/// Pieces of a job's result that may wait for their turn; a job that is further ahead waits.
+/// Maximum number of buffered results per job. A job blocks when its buffer is full.
 const AHEAD: usize = 64;
 
-/// Where a job puts the pieces of its result; `false` once nobody wants more.
+/// The callback through which a job emits its results. It returns `false` once the consumer has stopped.
 pub type Put<'a, T> = &'a mut dyn FnMut(T) -> bool;
 
-/// How many threads this machine has a core for.
+/// Returns the number of available cores.
 pub fn cores() -> usize {
     std::thread::available_parallelism().map_or(1, std::num::NonZero::get)
 }
 
-/// Runs `work` on every job, `threads` at a time, and hands what they put to `take` in the order of the jobs. Ends early
-/// when `take` says `false`.
+/// Runs `work` on every job, on up to `threads` threads, and passes the results to `consume` in job order. Stops early
+/// when `consume` returns `false`.
 pub fn in_order<J: Sync, T: Send>(
     jobs: &[J],
     threads: usize,
@@ -35,7 +35,7 @@ pub fn in_order<J: Sync, T: Send>(
         return;
     }
     let (senders, receivers): (Vec<SyncSender<T>>, Vec<Receiver<T>>) = jobs.iter().map(|_| sync_channel(AHEAD)).unzip();
-    // A job is taken by number, so that the one whose turn it is always runs; its sender is dropped at its end.
+    // Jobs are claimed in order, so the job being consumed is always running. Its sender is dropped when it ends.
     let senders: Vec<_> = senders.into_iter().map(|sender| parking_lot::Mutex::new(Some(sender))).collect();
     let next = AtomicUsize::new(0);
     std::thread::scope(|scope| {
@@ -56,7 +56,7 @@ pub fn in_order<J: Sync, T: Send>(
                 wanted = take(job, piece);
             }
             if !wanted {
-                // Those that wait to put more are told by the drop of their receiver, those to come are not begun.
+                // Dropping the receivers unblocks the running jobs. This prevents the remaining ones from starting.
                 next.store(jobs.len(), Ordering::Relaxed);
             }
         }
@@ -68,7 +68,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn results_come_in_the_order_of_the_jobs_whoever_is_done_first() {
+    fn results_arrive_in_job_order() {
         for threads in [1, 3, 20] {
             let jobs: Vec<usize> = (0..12).collect();
             let mut seen = Vec::new();
@@ -76,7 +76,7 @@ mod tests {
                 &jobs,
                 threads,
                 |&job, put| {
-                    // The first ones put far more than may wait.
+                    // The first jobs emit far more results than fit in the buffer.
                     for piece in 0..(12 - job) * 40 {
                         assert!(put(piece));
                     }
@@ -93,7 +93,7 @@ mod tests {
     }
 
     #[test]
-    fn nothing_goes_on_once_nobody_wants_more() {
+    fn stops_when_the_consumer_returns_false() {
         for threads in [1, 4] {
             let jobs: Vec<usize> = (0..50).collect();
             let mut taken = 0;

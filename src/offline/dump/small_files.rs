@@ -1,4 +1,4 @@
-//! The files that stand beside a segment: offset index, time index, transaction index, producer snapshot.
+//! Readers for the files that accompany a segment: offset index, time index, transaction index and producer snapshot.
 
 use std::path::{Path, PathBuf};
 
@@ -19,7 +19,7 @@ impl From<LogError> for DumpError {
     }
 }
 
-/// The entries of an index file, and how many bytes follow the last whole one.
+/// Returns the entries of an index file and the number of bytes after the last complete one.
 fn entries<E, T>(reader: IndexReader<E>, entry: impl Fn(E) -> T) -> Result<(Vec<T>, u64), DumpError>
 where
     IndexReader<E>: Iterator<Item = Result<E, LogError>>,
@@ -29,7 +29,7 @@ where
     Ok((entries, odd_bytes))
 }
 
-/// An offset that an index holds relative to its base; signed, as a damaged one may lie below it.
+/// Converts a relative offset to an absolute one. It is read as signed, because a corrupt offset may be below the base.
 fn offset_of(base_offset: i64, relative: u32) -> i64 {
     base_offset.wrapping_add(i64::from(relative.cast_signed()))
 }
@@ -38,7 +38,7 @@ fn absolute(path: &Path) -> PathBuf {
     std::path::absolute(path).unwrap_or_else(|_| path.to_path_buf())
 }
 
-/// An offset and where its batch begins.
+/// An offset index entry.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct IndexEntry {
     /// The last offset of the batch.
@@ -67,10 +67,10 @@ impl OffsetIndexFile {
         Ok(OffsetIndexFile { path: absolute(path), base_offset, odd_bytes, entries })
     }
 
-    /// The check that decides at start-up whether the index is rebuilt (`OffsetIndex.sanityCheck`).
+    /// Runs Kafka's startup check, which decides whether the index is rebuilt (`OffsetIndex.sanityCheck`).
     ///
     /// # Errors
-    /// What is wrong, in Kafka's words.
+    /// Kafka's message for the failed check.
     pub fn sanity_check(&self) -> Result<(), DumpError> {
         let path = self.path.display();
         let corrupt = |text| Err(DumpError::Corrupt(text));
@@ -87,9 +87,10 @@ impl OffsetIndexFile {
         }
     }
 
-    /// Where to start looking for `offset`: the position of the last entry at or below it, or the segment's beginning.
+    /// Returns the position at which to search for `offset`: that of the last entry at or below it, or the start of the
+    /// segment.
     pub fn lookup(&self, offset: i64) -> u64 {
-        // Zeroes of a preallocated file are no entries, and would not be in order.
+        // The zero padding of a preallocated file would break the sort order.
         let padding = |entry: &IndexEntry| entry.offset == self.base_offset && entry.position == 0;
         let used = self.entries.iter().skip(1).position(padding).map_or(self.entries.len(), |at| at + 1);
         let after = self.entries[..used].partition_point(|entry| entry.offset <= offset);
@@ -97,7 +98,7 @@ impl OffsetIndexFile {
     }
 }
 
-/// A timestamp and the offset it was reached at.
+/// A time index entry.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct TimeIndexEntry {
     /// Milliseconds since 1970.
@@ -126,10 +127,10 @@ impl TimeIndexFile {
         Ok(TimeIndexFile { path: absolute(path), base_offset, odd_bytes, entries })
     }
 
-    /// The check that decides at start-up whether the index is rebuilt (`TimeIndex.sanityCheck`).
+    /// Runs Kafka's startup check, which decides whether the index is rebuilt (`TimeIndex.sanityCheck`).
     ///
     /// # Errors
-    /// What is wrong, in Kafka's words.
+    /// Kafka's message for the failed check.
     pub fn sanity_check(&self) -> Result<(), DumpError> {
         let path = self.path.display();
         let corrupt = |text| Err(DumpError::Corrupt(text));
@@ -151,16 +152,16 @@ impl TimeIndexFile {
     }
 }
 
-/// Reads a `.txnindex` file. One that is not there is empty: Kafka creates it with the first aborted transaction.
+/// Reads a `.txnindex` file. A missing file is empty, because Kafka only creates it for the first aborted transaction.
 ///
 /// # Errors
-/// When it cannot be read, or holds a version this build does not know.
+/// If it cannot be read, or has a version that this build does not know.
 pub fn read_transaction_index(path: &Path) -> Result<Vec<AbortedTxn>, DumpError> {
     let bytes = match std::fs::read(path) {
         Err(error) if error.kind() == std::io::ErrorKind::NotFound => Vec::new(),
         read => read.map_err(DumpError::io(path))?,
     };
-    // Unlike a broker, who would rebuild the file, a reader wants the whole entries of one that is cut short.
+    // A broker would rebuild a truncated file. A dump shows its complete entries instead.
     let decode = |entry: &[u8]| {
         AbortedTxn::decode(entry).ok_or_else(|| {
             DumpError::Corrupt(format!(
@@ -176,7 +177,7 @@ pub fn read_transaction_index(path: &Path) -> Result<Vec<AbortedTxn>, DumpError>
 /// Reads a `.snapshot` file (`ProducerStateManager.readSnapshot`).
 ///
 /// # Errors
-/// [`DumpError::Corrupt`] in Kafka's words when version or checksum are wrong or the file is cut short.
+/// [`DumpError::Corrupt`] with Kafka's message if the version or checksum is wrong, or the file is truncated.
 pub fn read_producer_snapshot(path: &Path) -> Result<Vec<SnapshotEntry>, DumpError> {
     let bytes = std::fs::read(path).map_err(DumpError::io(path))?;
     parse_snapshot(&bytes).map_err(|error| {

@@ -1,4 +1,4 @@
-//! A segment in one row: how much is in it, from when, and whether it is sound.
+//! A one-row summary of a segment: its size, time range and integrity.
 
 use std::collections::BTreeSet;
 use std::path::Path;
@@ -8,17 +8,17 @@ use serde::Serialize;
 use super::{Batch, DumpError, Entries};
 use logbus_wire::batch::BatchError;
 
-/// What a `.log` file holds.
+/// A summary of a `.log` file.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
 pub struct SegmentSummary {
     /// The offset in its name.
     pub base_offset: i64,
-    /// Records that are there; after compaction fewer than the offsets it spans. Before magic 2 a compressed wrapper
+    /// Number of records. After compaction this is less than the offset range. Before magic 2, a compressed wrapper
     /// counts as one.
     pub records: u64,
     /// Batches.
     pub batches: u64,
-    /// Bytes of the file.
+    /// Size of the file.
     pub bytes: u64,
     /// Offset of the last record, if there is one.
     pub last_offset: Option<i64>,
@@ -28,47 +28,47 @@ pub struct SegmentSummary {
     pub last_timestamp: Option<i64>,
     /// Codecs in use, by name.
     pub codecs: BTreeSet<&'static str>,
-    /// What is wrong, first thing first.
+    /// The first problem found, if any.
     pub fault: Option<Fault>,
 }
 
-/// The first thing that is wrong with a segment.
+/// A problem in a segment.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Fault {
-    /// Bytes at the end that are no whole batch: what a crash in the middle of a write leaves.
+    /// An incomplete batch at the end, as left by a crash during a write.
     TornTail {
-        /// How many.
+        /// Number of trailing bytes.
         bytes: u64,
     },
     /// A batch whose bytes do not match its checksum.
     BadChecksum {
         /// Its first offset.
         offset: i64,
-        /// Where it begins.
+        /// Its position.
         position: u64,
     },
-    /// A batch that begins before the one before it ends.
+    /// A batch whose base offset is not above the previous batch's last offset.
     OutOfOrder {
         /// Its first offset.
         offset: i64,
-        /// Where it begins.
+        /// Its position.
         position: u64,
     },
-    /// A batch that cannot be read at all; nothing behind it was looked at.
+    /// A batch that cannot be parsed. The rest of the file was not read.
     Unreadable {
-        /// Where it begins.
+        /// Its position.
         position: u64,
-        /// What is wrong with it.
+        /// The parse error.
         reason: String,
     },
 }
 
 impl SegmentSummary {
-    /// Reads a segment from end to end, batch by batch, without opening the batches. `progress` hears how far it is.
+    /// Reads all batches of a segment without decoding their records. `progress` receives the current position.
     ///
     /// # Errors
-    /// When the file cannot be read; a damaged one is described by its [`SegmentSummary::fault`].
+    /// If the file cannot be read. Corruption is reported in [`SegmentSummary::fault`] instead.
     pub fn read(path: &Path, base_offset: i64, progress: &mut dyn FnMut(u64)) -> Result<SegmentSummary, DumpError> {
         let mut entries = Entries::open(path)?;
         let mut summary = SegmentSummary { base_offset, bytes: entries.len(), ..SegmentSummary::default() };
@@ -140,7 +140,7 @@ mod tests {
     }
 
     #[test]
-    fn a_sound_segment_is_counted() {
+    fn summarizes_a_valid_segment() {
         let summary = summary("gzip-0/00000000000000000000.log");
         assert_eq!((summary.records, summary.batches, summary.last_offset), (3, 1, Some(2)));
         assert_eq!(summary.codecs.iter().copied().collect::<Vec<_>>(), ["gzip"]);
@@ -148,7 +148,7 @@ mod tests {
     }
 
     #[test]
-    fn a_torn_tail_is_told_with_its_size() {
+    fn reports_a_torn_tail_with_its_size() {
         let summary = summary("torn-0/00000000000000000000.log");
         assert!(matches!(summary.fault, Some(Fault::TornTail { bytes: 1.. })), "{summary:?}");
     }

@@ -1,4 +1,4 @@
-//! Where the records come from: a directory of segments and snapshots, or one of these files.
+//! Reads metadata records from a directory of segments and snapshots, or from a single file.
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -11,32 +11,32 @@ use logbus_model::SortRows as _;
 /// The directory of the metadata log in `metadata.log.dir`.
 const METADATA: &str = "__cluster_metadata-0";
 
-/// Why there is no history.
+/// An error from reading a metadata log.
 #[derive(Debug, thiserror::Error)]
 pub enum HistoryError {
     /// A directory cannot be listed.
     #[error("cannot read {}: {source}", .path.display())]
     Io {
-        /// Which.
+        /// The directory.
         path: PathBuf,
-        /// What the system said.
+        /// The operating system's error.
         source: io::Error,
     },
     /// There is nothing to read.
-    #[error("{} holds neither segments nor snapshots of a metadata log", .0.display())]
+    #[error("{} contains no metadata log segments or snapshots", .0.display())]
     Nothing(PathBuf),
     /// A file cannot be read.
     #[error("cannot read {}: {source}", .path.display())]
     File {
-        /// Which.
+        /// The file.
         path: PathBuf,
-        /// What is wrong.
+        /// The cause.
         source: TreeError,
     },
 }
 
-/// Reads a `.log` or `.checkpoint` file, or a directory of them: the metadata log's own, or the one it is in. A snapshot
-/// is where the history of a log begins whose first segments are gone.
+/// Reads a `.log` or `.checkpoint` file, the metadata log's directory, or its parent. If the first segments were
+/// deleted, the history starts with a snapshot.
 pub fn read(path: &Path) -> Result<History, HistoryError> {
     let mut history = History::default();
     let mut from = 0;
@@ -80,7 +80,7 @@ fn files(path: &Path) -> Result<Vec<PathBuf>, HistoryError> {
     let first = logs.first().map(|(_, base)| *base);
     let snapshot = match first {
         Some(0) => None,
-        // The oldest that leaves no gap before the log.
+        // Use the oldest snapshot that leaves no gap before the log.
         Some(base) => snapshots.into_iter().find(|(end, _)| *end >= base),
         None => snapshots.pop(),
     };
@@ -89,7 +89,7 @@ fn files(path: &Path) -> Result<Vec<PathBuf>, HistoryError> {
     if all.is_empty() { Err(HistoryError::Nothing(path.to_path_buf())) } else { Ok(all) }
 }
 
-/// The offset after the last that a snapshot stands for, by its name.
+/// Parses a snapshot's end offset from its file name.
 fn snapshot_end(file: &Path) -> Option<i64> {
     file.file_stem()?.to_str()?.split_once('-')?.0.parse().ok()
 }

@@ -1,4 +1,4 @@
-//! The state as the records make it, and the changes that they are.
+//! Replays metadata records and turns them into changes.
 
 use std::collections::BTreeMap;
 
@@ -10,14 +10,14 @@ use crate::metadata_tree::{MetadataBatch, merge};
 use logbus_model::Uuid;
 use logbus_wire::records::metadata::{ConfigRecord, MetadataRecord, PartitionChangeRecord, PartitionRecord};
 
-/// A partition at some time.
+/// The state of a partition at one point in time.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct Partition {
-    /// Who leads; `None` if nobody.
+    /// The leader, or `None` if there is none.
     pub leader: Option<i32>,
-    /// The leader's term.
+    /// The leader epoch.
     pub leader_epoch: i32,
-    /// Replicas in sync.
+    /// The in-sync replicas.
     pub isr: Vec<i32>,
     /// All replicas, the preferred leader first.
     pub replicas: Vec<i32>,
@@ -40,12 +40,12 @@ impl Partition {
     }
 }
 
-/// A broker at some time.
+/// The state of a broker at one point in time.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
 pub struct Broker {
-    /// It takes no part until it is unfenced.
+    /// Whether it is fenced.
     pub fenced: bool,
-    /// It has said that it will stop.
+    /// Whether it is in controlled shutdown.
     pub in_controlled_shutdown: bool,
 }
 
@@ -55,30 +55,30 @@ struct Topic {
     partitions: BTreeMap<i32, PartitionRecord>,
 }
 
-/// A record and where it stands.
+/// An offset, a timestamp and a record.
 type Placed = (i64, i64, MetadataRecord);
 
-/// A metadata log read from its beginning.
+/// The history of a metadata log.
 #[derive(Debug, Default)]
 pub struct History {
     /// Every change, oldest first.
     pub changes: Vec<Change>,
-    /// Time of the first record; what was before is not in the log.
+    /// Time of the first record. Earlier changes are not in the log.
     pub begins_ms: Option<i64>,
     /// Time of the last record.
     pub ends_ms: Option<i64>,
-    /// Whether it begins with a snapshot, so that the changes before are not known.
+    /// Whether it starts with a snapshot, so that earlier changes are unknown.
     pub begins_with_snapshot: bool,
     topics: BTreeMap<Uuid, Topic>,
     configs: BTreeMap<String, BTreeMap<String, String>>,
     brokers: BTreeMap<i32, Broker>,
-    /// Records of a transaction that has not ended (KIP-868): one event over several batches.
+    /// The records of an open transaction (KIP-868), which form one event across several batches.
     held_back: Option<Vec<Placed>>,
     epoch: i32,
 }
 
 impl History {
-    /// Takes a batch of the snapshot that stands for all before `end`.
+    /// Applies a batch of the snapshot that covers all offsets below `end`.
     pub(super) fn begin_with(&mut self, batch: &MetadataBatch, end: i64) {
         self.begins_with_snapshot = true;
         let time = batch.records.first().map_or(batch.header.max_timestamp.get(), |(_, time, _)| *time);
@@ -91,7 +91,7 @@ impl History {
         }
     }
 
-    /// Takes the next batch of the log.
+    /// Applies the next batch of the log.
     pub(super) fn take(&mut self, batch: &MetadataBatch) {
         self.epoch = batch.header.leader_epoch.get();
         let mut event = Vec::new();
@@ -121,7 +121,7 @@ impl History {
         }
     }
 
-    /// Applies the records of one event: what one of them says of a broker is why others change partitions.
+    /// Applies the records of one event. Its broker records are the causes of its partition changes.
     fn apply_all(&mut self, event: Vec<Placed>) {
         let causes: Vec<Cause> = event.iter().filter_map(|(_, _, record)| Cause::of(record)).collect();
         for (offset, time, record) in event {
@@ -164,8 +164,8 @@ impl History {
                 if r.in_controlled_shutdown != 0 {
                     let stops = r.in_controlled_shutdown > 0;
                     self.brokers.entry(r.broker_id).or_default().in_controlled_shutdown = stops;
-                    let what = if stops { "in controlled shutdown" } else { "not in controlled shutdown any more" };
-                    self.broker(at, r.broker_id, what, if stops { "it said that it will stop" } else { "" });
+                    let what = if stops { "in controlled shutdown" } else { "no longer in controlled shutdown" };
+                    self.broker(at, r.broker_id, what, if stops { "the broker requested a shutdown" } else { "" });
                 }
                 if r.fenced != 0 {
                     self.fence(at, r.broker_id, r.fenced > 0);
@@ -202,8 +202,8 @@ impl History {
         let stops = broker.in_controlled_shutdown;
         broker.fenced = fenced;
         match (fenced, stops) {
-            (true, true) => self.broker(at, id, "fenced", "its controlled shutdown is done"),
-            (true, false) => self.broker(at, id, "fenced", "the controller did not hear of it in time"),
+            (true, true) => self.broker(at, id, "fenced", "controlled shutdown completed"),
+            (true, false) => self.broker(at, id, "fenced", "the controller received no heartbeat in time"),
             (false, _) => self.broker(at, id, "unfenced", "it has caught up"),
         }
     }
@@ -234,7 +234,7 @@ impl History {
             }
         }
         if what.is_empty() {
-            what.push("directories or eligible leaders".to_owned());
+            what.push("log directories or eligible leader replicas changed".to_owned());
         }
         let why = why(&before, &after, is_unclean, causes, &self.brokers);
         let change = self.put(at, Subject::Partition { topic: name, partition }, what.join("; "), why);
@@ -253,7 +253,7 @@ impl History {
         };
         let mut what = match &r.value {
             Some(value) => format!("{}={value}", r.name),
-            None => format!("{} back to its default", r.name),
+            None => format!("{} reset to its default", r.name),
         };
         if let Some(before) = before {
             what.push_str(&format!(" (was {before})"));

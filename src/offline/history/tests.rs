@@ -1,4 +1,4 @@
-//! A log in whose records things happen, told as rows.
+//! Tests of the changes that are derived from a sample metadata log.
 
 use std::path::Path;
 
@@ -93,7 +93,7 @@ fn of_clicks() -> Wanted {
 }
 
 #[test]
-fn a_partitions_life_is_told_with_its_reasons() {
+fn lists_a_partitions_changes_with_their_causes() {
     let dir = tempfile::tempdir().unwrap();
     write(&dir.path().join("00000000000000000000.log"), 0, 1_000, start().into_iter().chain(life()).collect());
     let history = read(dir.path()).unwrap();
@@ -102,13 +102,13 @@ fn a_partitions_life_is_told_with_its_reasons() {
         (2_000, "created, id AAAAAAAAAAAAAAAAAAAACQ", ""),
         (2_000, "created: leader 1", ""),
         (3_000, "leader 1 → 2; ISR 1,2,3 → 2,3", "broker 1 was fenced"),
-        (5_000, "ISR 2,3 → 1,2,3", "the leader took 1 in: caught up"),
+        (5_000, "ISR 2,3 → 1,2,3", "the leader expanded the ISR: 1 caught up"),
         (6_000, "leader 2 → 1", "the preferred leader was elected"),
         (7_000, "retention.ms=5", ""),
-        (8_000, "retention.ms back to its default (was 5)", ""),
-        (9_000, "leader 1 → 3; ISR 1,2,3 → 2,3", "broker 1 stops in order"),
-        (10_000, "ISR 2,3 → 3", "the leader took 2 out: fell behind"),
-        (11_000, "leader 3 → 2; ISR 3 → 2", "elected though it was not in sync: records may be lost"),
+        (8_000, "retention.ms reset to its default (was 5)", ""),
+        (9_000, "leader 1 → 3; ISR 1,2,3 → 2,3", "broker 1 is in controlled shutdown"),
+        (10_000, "ISR 2,3 → 3", "the leader shrank the ISR: 2 fell behind"),
+        (11_000, "leader 3 → 2; ISR 3 → 2", "unclean leader election: records may be lost"),
     ];
     let rows: Vec<_> = rows.iter().map(|(time, what, why)| (*time, what.as_str(), why.as_str())).collect();
     assert_eq!(rows, expected);
@@ -123,7 +123,7 @@ fn a_partitions_life_is_told_with_its_reasons() {
 }
 
 #[test]
-fn a_log_without_its_beginning_begins_with_the_snapshot_that_leaves_no_gap() {
+fn a_log_without_its_first_segments_starts_from_a_snapshot() {
     let dir = tempfile::tempdir().unwrap();
     let metadata = dir.path().join("__cluster_metadata-0");
     std::fs::create_dir(&metadata).unwrap();

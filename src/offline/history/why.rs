@@ -1,13 +1,13 @@
-//! Why a partition changed, as far as records tell: by what the same event says of brokers, or by what the change is.
+//! Infers the cause of a partition change, from the broker records of the same event or from the change itself.
 //!
-//! `state` asks it for each change.
+//! `state` calls it for each change.
 
 use std::collections::BTreeMap;
 
 use super::state::{Broker, Partition, ids};
 use logbus_wire::records::metadata::MetadataRecord;
 
-/// What a record of the same event says of a broker.
+/// A broker change in the same event.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Cause {
     Fenced(i32),
@@ -46,10 +46,10 @@ impl Cause {
     fn words(self) -> String {
         match self {
             Cause::Fenced(id) => format!("broker {id} was fenced"),
-            Cause::Unfenced(id) => format!("broker {id} came back"),
-            Cause::Stops(id) => format!("broker {id} stops in order"),
+            Cause::Unfenced(id) => format!("broker {id} was unfenced"),
+            Cause::Stops(id) => format!("broker {id} is in controlled shutdown"),
             Cause::Unregistered(id) => format!("broker {id} was unregistered"),
-            Cause::Registered(id) => format!("broker {id} was started anew"),
+            Cause::Registered(id) => format!("broker {id} was restarted"),
         }
     }
 }
@@ -61,17 +61,17 @@ pub(super) fn why(
     causes: &[Cause],
     brokers: &BTreeMap<i32, Broker>,
 ) -> String {
-    let clean = if is_unclean { ", and one was elected that was not in sync" } else { "" };
+    let clean = if is_unclean { ", followed by an unclean leader election" } else { "" };
     if let Some(cause) = causes.iter().find(|cause| before.replicas.contains(&cause.broker())) {
         return format!("{}{clean}", cause.words());
     }
     let is_moving = |p: &Partition| !p.adding.is_empty() || !p.removing.is_empty();
     if !is_moving(before) && is_moving(after) {
-        return "a reassignment began".to_owned();
+        return "a reassignment started".to_owned();
     }
     if is_moving(before) && !is_moving(after) {
         let got_them = before.adding.iter().all(|id| after.replicas.contains(id));
-        let word = if got_them { "is done" } else { "was cancelled" };
+        let word = if got_them { "completed" } else { "was cancelled" };
         return format!("the reassignment {word}");
     }
     if before.leader != after.leader {
@@ -80,25 +80,25 @@ pub(super) fn why(
     let gone: Vec<i32> = before.isr.iter().filter(|id| !after.isr.contains(id)).copied().collect();
     let come: Vec<i32> = after.isr.iter().filter(|id| !before.isr.contains(id)).copied().collect();
     match (gone.is_empty(), come.is_empty()) {
-        (false, true) => format!("the leader took {} out: fell behind", ids(&gone)),
-        (true, false) => format!("the leader took {} in: caught up", ids(&come)),
-        (false, false) => format!("the leader took {} out and {} in", ids(&gone), ids(&come)),
+        (false, true) => format!("the leader shrank the ISR: {} fell behind", ids(&gone)),
+        (true, false) => format!("the leader expanded the ISR: {} caught up", ids(&come)),
+        (false, false) => format!("the leader removed {} from the ISR and added {}", ids(&gone), ids(&come)),
         (true, true) => String::new(),
     }
 }
 
 fn elected(before: &Partition, after: &Partition, is_unclean: bool, brokers: &BTreeMap<i32, Broker>) -> String {
     if is_unclean {
-        return "elected though it was not in sync: records may be lost".to_owned();
+        return "unclean leader election: records may be lost".to_owned();
     }
-    let Some(leader) = after.leader else { return "no replica in sync can lead".to_owned() };
-    let Some(old) = before.leader else { return "a replica in sync can lead again".to_owned() };
+    let Some(leader) = after.leader else { return "no in-sync replica is available".to_owned() };
+    let Some(old) = before.leader else { return "an in-sync replica is available again".to_owned() };
     match brokers.get(&old) {
-        None => format!("broker {old} is not there any more"),
+        None => format!("broker {old} is no longer registered"),
         Some(broker) if broker.fenced => format!("broker {old} is fenced"),
-        Some(broker) if broker.in_controlled_shutdown => format!("broker {old} stops in order"),
+        Some(broker) if broker.in_controlled_shutdown => format!("broker {old} is in controlled shutdown"),
         Some(_) if after.replicas.first() == Some(&leader) => "the preferred leader was elected".to_owned(),
-        Some(_) if !after.replicas.contains(&old) => format!("broker {old} is no replica any more"),
+        Some(_) if !after.replicas.contains(&old) => format!("broker {old} is no longer a replica"),
         Some(_) if !after.isr.contains(&old) => format!("broker {old} left the ISR"),
         Some(_) => String::new(),
     }

@@ -1,11 +1,11 @@
-//! What the words of the metadata shell may become, as Kafka's (`MetadataShellCompleter`) offers it behind the Tab key.
+//! Tab completion for the metadata shell, like Kafka's `MetadataShellCompleter`.
 
 use super::node::{Node, components};
 use super::shell::{COMMANDS, Shell};
 
 impl Shell {
-    /// Where the last word of a line begins, and the words that it may become. A directory ends with a slash, and all that
-    /// needs nothing behind it with a blank.
+    /// Returns the start of the line's last word and its completions. A directory ends with a slash, and any other
+    /// completion with a space.
     pub fn complete(&self, line: &str) -> (usize, Vec<String>) {
         let start = line.rfind(char::is_whitespace).map_or(0, |blank| blank + 1);
         let (before, word) = line.split_at(start);

@@ -1,4 +1,4 @@
-//! The state that a metadata log comes to, as a tree: what `kafka-metadata-shell` shows under `/image`.
+//! The metadata image as a tree, which `kafka-metadata-shell` shows under `/image`.
 
 use std::collections::BTreeMap;
 
@@ -12,12 +12,12 @@ use logbus_wire::records::metadata::{
     UserScramCredentialRecord,
 };
 
-/// `DirectoryId.MIGRATING`: the directory of replicas from before directories had ids.
+/// `DirectoryId.MIGRATING`: the directory of replicas that predate directory IDs.
 const MIGRATING: Uuid = Uuid(2);
-/// `PartitionChangeRecord.leader` that leaves the leader as it is.
+/// The value of `PartitionChangeRecord.leader` that leaves the leader unchanged.
 const NO_LEADER_CHANGE: i32 = -2;
 
-/// Where the image comes from.
+/// The offset, epoch and time of the last batch in the image.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) struct Provenance {
     pub offset: i64,
@@ -31,7 +31,7 @@ struct Topic {
     partitions: BTreeMap<i32, PartitionRecord>,
 }
 
-/// The image, record after record.
+/// A metadata image, built by replaying records.
 #[derive(Debug, Default)]
 pub(super) struct Image {
     pub provenance: Option<Provenance>,
@@ -45,12 +45,13 @@ pub(super) struct Image {
     acls: BTreeMap<Uuid, AccessControlEntryRecord>,
     scram: BTreeMap<(i8, String), UserScramCredentialRecord>,
     tokens: BTreeMap<String, DelegationTokenRecord>,
-    /// Records of a transaction that has not ended yet (KIP-868).
+    /// The records of an open transaction (KIP-868).
     held_back: Option<Vec<MetadataRecord>>,
 }
 
 impl Image {
-    /// Takes a record in. What it names and nobody made is passed over: a segment of a log may begin in its middle.
+    /// Replays a record. A reference to an unknown resource is ignored, because a segment may start in the middle of
+    /// the log.
     pub fn replay(&mut self, record: MetadataRecord) {
         match record {
             MetadataRecord::BeginTransactionRecord(_) => self.held_back = Some(Vec::new()),
@@ -187,7 +188,7 @@ impl Image {
         }
     }
 
-    /// The tree under `/image`.
+    /// Returns the tree under `/image`.
     pub fn tree(&self) -> Node {
         let mut root = Node::directory();
         let file = |text: String| Node::File(text);
@@ -251,7 +252,7 @@ impl Image {
     }
 }
 
-/// Takes a change into a partition (`PartitionRegistration.merge`).
+/// Merges a change into a partition (`PartitionRegistration.merge`).
 pub(crate) fn merge(p: &mut PartitionRecord, r: PartitionChangeRecord) {
     if let Some(replicas) = r.replicas {
         let before: BTreeMap<i32, Uuid> = p.replicas.iter().copied().zip(p.directories.iter().copied()).collect();
@@ -324,7 +325,7 @@ mod tests {
     }
 
     #[test]
-    fn a_change_of_leader_raises_the_epoch_and_keeps_the_rest() {
+    fn a_leader_change_bumps_the_epoch_and_keeps_other_fields() {
         let mut image = Image::default();
         topic(&mut image);
         let change = PartitionChangeRecord {
@@ -347,7 +348,7 @@ mod tests {
     }
 
     #[test]
-    fn a_topic_goes_with_its_settings_and_a_transaction_counts_when_it_ends() {
+    fn topic_deletion_removes_its_configs_when_the_transaction_ends() {
         let mut image = Image::default();
         topic(&mut image);
         let config = ConfigRecord {
@@ -360,7 +361,7 @@ mod tests {
         assert_eq!(text(&image, "configs/TOPIC:t/retention.ms").as_deref(), Some("5"));
         image.replay(BeginTransactionRecord::default().into());
         image.replay(RemoveTopicRecord { topic_id: Uuid(9) }.into());
-        assert_eq!(text(&image, "topics/byName/t/name").as_deref(), Some("t"), "not decided yet");
+        assert_eq!(text(&image, "topics/byName/t/name").as_deref(), Some("t"), "the transaction is still open");
         image.replay(EndTransactionRecord::default().into());
         assert_eq!(text(&image, "topics/byName/t/name"), None);
         assert_eq!(text(&image, "configs/TOPIC:t/retention.ms"), None);

@@ -1,4 +1,4 @@
-//! Registrations as the records' Java classes print themselves (`toString`).
+//! Formats registrations like the `toString` methods of Kafka's classes.
 
 use logbus_model::{SortRows as _, Uuid};
 use logbus_wire::records::metadata::{
@@ -165,7 +165,7 @@ pub(super) fn token(r: &DelegationTokenRecord) -> String {
     )
 }
 
-/// A number as `Double.toString` has it.
+/// Formats a number like `Double.toString`.
 pub(super) fn double(value: f64) -> String {
     let size = value.abs();
     if value == 0.0 || (1e-3..1e7).contains(&size) || !value.is_finite() {
@@ -178,7 +178,7 @@ pub(super) fn double(value: f64) -> String {
     }
 }
 
-/// A time as `DateTimeFormatter.ISO_ZONED_DATE_TIME` has it in UTC: no zeros at the end of a fraction.
+/// Formats a UTC time like `DateTimeFormatter.ISO_ZONED_DATE_TIME`, without trailing zeros in the fraction.
 pub(super) fn time(ms: i64) -> String {
     let Ok(at) = jiff::Timestamp::from_millisecond(ms) else { return ms.to_string() };
     let text = at.strftime("%Y-%m-%dT%H:%M:%S.%3f").to_string();

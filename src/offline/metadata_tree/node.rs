@@ -1,23 +1,23 @@
-//! A tree of names with texts at its ends, and paths with wildcards through it.
+//! A tree of directories and text files, with glob matching.
 
 use std::collections::BTreeMap;
 
-/// A place in the tree.
+/// A node of the tree.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Node {
-    /// Names with what stands below each.
+    /// A directory, with its children by name.
     Directory(BTreeMap<String, Node>),
-    /// A text.
+    /// A file, with its text.
     File(String),
 }
 
 impl Node {
-    /// An empty directory.
+    /// Creates an empty directory.
     pub const fn directory() -> Node {
         Node::Directory(BTreeMap::new())
     }
 
-    /// Puts `node` at `path` below this one; directories on the way are made.
+    /// Inserts `node` at `path` below this node, creating intermediate directories.
     pub fn put(&mut self, path: &[&str], node: Node) {
         let Some((name, rest)) = path.split_first() else {
             *self = node;
@@ -31,7 +31,7 @@ impl Node {
         }
     }
 
-    /// The node below under a name.
+    /// Returns the child with the given name.
     pub fn child(&self, name: &str) -> Option<&Node> {
         match self {
             Node::Directory(children) => children.get(name),
@@ -39,7 +39,7 @@ impl Node {
         }
     }
 
-    /// The nodes below with their names, in order; none below a text.
+    /// Returns the children with their names, in order. A file has none.
     pub fn children(&self) -> impl Iterator<Item = (&str, &Node)> {
         let children = match self {
             Node::Directory(children) => Some(children),
@@ -48,12 +48,12 @@ impl Node {
         children.into_iter().flatten().map(|(name, node)| (name.as_str(), node))
     }
 
-    /// Whether names stand below it.
+    /// Returns whether the node is a directory.
     pub const fn is_directory(&self) -> bool {
         matches!(self, Node::Directory(_))
     }
 
-    /// Everything that a pattern matches, with its path from the root; `pattern` has no dots in it any more.
+    /// Returns every node that a pattern matches, with its path from the root. `pattern` must not contain `.` or `..`.
     pub fn glob(&self, pattern: &[String]) -> Vec<(Vec<String>, &Node)> {
         let mut found = vec![(Vec::new(), self)];
         for component in pattern {
@@ -69,7 +69,7 @@ impl Node {
     }
 }
 
-/// The components of a path that may begin at `from`, without `.` and `..`.
+/// Resolves a path relative to `from` into components, without `.` and `..`.
 pub fn components(from: &[String], path: &str) -> Vec<String> {
     let mut all: Vec<String> = if path.starts_with('/') { Vec::new() } else { from.to_vec() };
     for part in path.split('/').filter(|part| !part.is_empty() && *part != ".") {
@@ -82,7 +82,7 @@ pub fn components(from: &[String], path: &str) -> Vec<String> {
     all
 }
 
-/// Whether a component with `*`, `?` and `{a,b}` matches a name.
+/// Returns whether a component with `*`, `?` and `{a,b}` matches a name.
 fn matches(pattern: &str, name: &str) -> bool {
     if !pattern.contains(['*', '?', '{']) {
         return pattern == name;
@@ -106,7 +106,7 @@ fn matches(pattern: &str, name: &str) -> bool {
         }
     }
     expression.push('$');
-    // A group that is not closed is no pattern, so the text is taken as it stands.
+    // An unclosed group is not a valid pattern, so compare the text literally.
     regex::Regex::new(&expression).map_or(pattern == name, |regex| regex.is_match(name))
 }
 
@@ -138,7 +138,7 @@ mod tests {
     }
 
     #[test]
-    fn dots_lead_up_and_no_further_than_the_root() {
+    fn dot_dot_stops_at_the_root() {
         let here = ["image".to_owned(), "topics".to_owned()];
         assert_eq!(components(&here, "../x/./y"), ["image", "x", "y"]);
         assert_eq!(components(&here, "../../../.."), [""; 0]);

@@ -1,15 +1,15 @@
-//! The commands of `kafka-metadata-shell` over a tree: each takes words and gives text.
+//! The commands of `kafka-metadata-shell`. Each takes arguments and returns text.
 
 use std::fmt::Write as _;
 
 use super::node::{Node, components};
 
-/// A command: its name, what may follow it, and what it does.
+/// A command's name, usage and description.
 pub(super) struct Command {
     pub(super) name: &'static str,
     takes: &'static str,
     about: &'static str,
-    /// Whether it makes sense only where several commands follow each other.
+    /// Whether it is only available in an interactive session.
     interactive: bool,
 }
 
@@ -30,7 +30,7 @@ pub(super) const COMMANDS: [Command; 10] = [
     command("tree", "PATH...", "Show everything below a path, with the texts of files.", false),
 ];
 
-/// A place in a tree, and what was typed.
+/// A shell session: the tree, the working directory and the command history.
 #[derive(Debug)]
 pub struct Shell {
     root: Node,
@@ -39,27 +39,27 @@ pub struct Shell {
     interactive: bool,
 }
 
-/// What a command line came to.
+/// The result of a command.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Reply {
-    /// Text, perhaps empty.
+    /// The output, which may be empty.
     Text(String),
-    /// The end.
+    /// The shell should exit.
     Exit,
 }
 
 impl Shell {
-    /// A shell at the root. One that is not interactive knows only the commands that stand alone.
+    /// Creates a shell at the root. A non-interactive shell only has the commands that need no session.
     pub const fn new(root: Node, interactive: bool) -> Shell {
         Shell { root, here: Vec::new(), history: Vec::new(), interactive }
     }
 
-    /// The tree.
+    /// Returns the root of the tree.
     pub const fn root(&self) -> &Node {
         &self.root
     }
 
-    /// The directory where the shell is.
+    /// Returns the working directory.
     pub(super) fn here(&self) -> &[String] {
         &self.here
     }
@@ -74,7 +74,7 @@ impl Shell {
         self.run(&words)
     }
 
-    /// Runs a command that is split into words already.
+    /// Runs a command that is already split into words.
     pub fn run(&mut self, words: &[String]) -> Reply {
         let Some((name, args)) = words.split_first() else { return Reply::Text(String::new()) };
         let known = || COMMANDS.iter().filter(|command| self.interactive || !command.interactive);
@@ -270,7 +270,7 @@ mod tests {
     }
 
     #[test]
-    fn commands_answer_as_kafkas_do() {
+    fn command_output_matches_kafkas() {
         let mut shell = shell(true);
         for (line, expected) in [
             ("ls", "image\nlocal\n"),
@@ -298,7 +298,7 @@ mod tests {
     }
 
     #[test]
-    fn one_command_alone_is_one_of_four() {
+    fn a_non_interactive_shell_has_four_commands() {
         let mut shell = shell(false);
         assert_eq!(said(&mut shell, "pwd"), "invalid choice: 'pwd' (choose from 'cat', 'find', 'ls', 'tree')\n");
         assert_eq!(said(&mut shell, "find /local"), "/local\n/local/version\n");
