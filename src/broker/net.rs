@@ -1,5 +1,5 @@
-//! Sockets: listeners, connections, frames in, answers out. Knows nothing of topics; hands each frame to
-//! `api::gate` and writes what comes back, in the order of the requests.
+//! The network layer: listeners, connections and framing. It passes each request frame to `api::gate` and writes the
+//! responses in request order. It knows nothing about topics.
 
 mod buffers;
 mod cold_reads;

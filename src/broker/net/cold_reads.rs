@@ -1,5 +1,5 @@
-//! Ranges of old segments on their way from the disk into the page cache, so that sending them holds up no async
-//! worker. A few threads, whatever the number of consumers that catch up: more would only make the disk seek.
+//! Reads ranges of old segments into the page cache, so that sending them does not block an async worker. The thread
+//! count is small and fixed, however many consumers are catching up: more threads would only add disk seeks.
 
 use std::cell::RefCell;
 use std::io;
@@ -11,11 +11,11 @@ use crate::runtime::page_cache::PageCacheBound;
 use crate::runtime::workers::Workers;
 use logbus_log::{CachedRange, FileSlice};
 
-/// Threads that read.
+/// Number of reader threads.
 const THREADS: usize = 4;
-/// Ranges that may wait for a thread; who comes later waits for a place.
+/// Maximum number of queued ranges. Further callers wait for a slot.
 const PLACES: usize = 64;
-/// Bytes of one read.
+/// Size of one read, in bytes.
 const CHUNK: usize = 128 * 1024;
 
 struct Job {
@@ -23,7 +23,7 @@ struct Job {
     done: oneshot::Sender<io::Result<()>>,
 }
 
-/// The threads and their queue. A connection hands in one short range and waits, so all get their turn.
+/// The reader threads and their queue. Each connection submits one short range at a time, which keeps the queue fair.
 #[derive(Debug)]
 pub(super) struct ColdReads {
     workers: Workers<Job>,
@@ -36,9 +36,9 @@ impl ColdReads {
         ColdReads { workers: Workers::new(THREADS, read), places: Semaphore::new(PLACES), page_cache }
     }
 
-    /// Reads the range from the disk.
+    /// Reads the range into the page cache.
     pub(super) async fn warm(&self, slice: FileSlice) -> io::Result<()> {
-        // Places are given in the order of asking.
+        // The semaphore grants slots in FIFO order.
         let _place = self.places.acquire().await.map_err(io::Error::other)?;
         if let Some(page_cache) = &self.page_cache {
             page_cache.read(CachedRange::from(&slice));
@@ -54,7 +54,7 @@ fn read(job: Job) {
         static BUFFER: RefCell<Vec<u8>> = const { RefCell::new(Vec::new()) };
     }
     if job.done.is_closed() {
-        return; // the client left
+        return; // the client disconnected
     }
     let result = BUFFER.with_borrow_mut(|buffer| {
         buffer.resize(CHUNK, 0);
@@ -77,7 +77,7 @@ mod tests {
     }
 
     #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-    async fn more_ranges_than_threads_and_places_are_all_read() {
+    async fn reads_all_ranges_when_the_queue_is_full() {
         let mut file = tempfile::tempfile().unwrap();
         io::Write::write_all(&mut file, &vec![7; 1 << 20]).unwrap();
         let (file, cold) = (Arc::new(file), Arc::new(ColdReads::new(None)));
@@ -94,7 +94,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_range_that_the_file_does_not_have_is_an_error() {
+    async fn fails_on_a_range_beyond_the_end_of_the_file() {
         let file = Arc::new(tempfile::tempfile().unwrap());
         assert!(ColdReads::new(None).warm(slice(&file, 0, 10)).await.is_err());
     }

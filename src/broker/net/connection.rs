@@ -1,9 +1,10 @@
-//! One connection: frames in, answers out in the order of the requests.
+//! A client connection: reads request frames and writes the responses in request order.
 //!
-//! A request is dispatched as soon as its frame is whole, so that a produce is appended even while an earlier fetch
-//! waits; only the answers wait for their turn. Few requests have work that none may overtake: later ones wait for that.
-//! A client that has too much in flight is not read from.
-//! `listener` makes connections, and keeps what they share.
+//! A request is dispatched as soon as its frame is complete, so a produce request is appended even while an earlier
+//! fetch is waiting. Only the responses are ordered. A few requests are barriers: later requests wait until their work
+//! is done. The connection stops reading while the client has too much in flight.
+//!
+//! `listener` creates connections and owns their shared state.
 
 use std::collections::VecDeque;
 use std::future::{Future, poll_fn};
@@ -25,21 +26,21 @@ use super::transport::Transport;
 use crate::api::call::{Answer, Dispatched};
 use crate::api::gate::{Session, Worked};
 
-/// Requests of one connection that may wait for their answers.
+/// Maximum number of in-flight requests per connection.
 const MAX_IN_FLIGHT: usize = 64;
-/// Bytes of answers that wait for the client to read them; with more, its requests wait too.
+/// Maximum number of unsent response bytes. Above it, no more requests are dispatched.
 const MAX_UNSENT: usize = 64 * 1024;
-/// Characters of a client id that are logged. A client may send 32 KiB.
+/// Maximum logged length of a client id, in characters. A client may send 32 KiB.
 const MAX_LOGGED_CLIENT_ID: usize = 200;
 
-/// Why a connection ended.
+/// The reason why a connection was closed.
 #[derive(Debug, thiserror::Error)]
 pub(super) enum Ended {
     #[error("client closed the connection")]
     ByClient,
     #[error("idle for longer than connections.max.idle.ms")]
     Idle,
-    #[error("nobody logged in")]
+    #[error("authentication failed or timed out")]
     Login,
     #[error("broker is shutting down")]
     Shutdown,
@@ -52,11 +53,11 @@ pub(super) enum Ended {
 }
 
 impl Ended {
-    /// Whether an operator should see it: the peer did something that no client does.
+    /// Returns whether to log a warning, because the peer violated the protocol.
     pub(super) fn is_notable(&self) -> bool {
         match self {
             Ended::Frame(_) | Ended::Request(_) => true,
-            // What came over TLS was damaged, or forged.
+            // A TLS record was corrupt or forged.
             Ended::Io(error) => error.kind() == io::ErrorKind::InvalidData,
             _ => false,
         }
@@ -68,7 +69,7 @@ enum Slot {
     Waiting(Pin<Box<dyn Future<Output = Answer> + Send>>),
 }
 
-/// Work that comes before any later request, and the memory of its frame.
+/// A request whose work must finish before later requests are dispatched, with the memory permit of its frame.
 struct First {
     work: Pin<Box<dyn Future<Output = Dispatched> + Send>>,
     asked: Asked,
@@ -81,7 +82,7 @@ struct InFlight {
     _memory: Memory,
 }
 
-/// What a large frame takes of the broker's request memory; small ones take nothing.
+/// A large frame's share of the broker's request memory. `None` for small frames.
 type Memory = Option<OwnedSemaphorePermit>;
 
 pub(super) struct Connection<T> {
@@ -89,22 +90,22 @@ pub(super) struct Connection<T> {
     context: Arc<NetContext>,
     session: Session,
     frames: Frames,
-    /// A large request that waits for memory.
+    /// A large request that is waiting for memory.
     parked: Option<Bytes>,
-    /// Memory of the large frame that is parked or being received.
+    /// Memory permit of the large frame that is parked or being received.
     memory: Memory,
-    /// That memory, while others have it.
+    /// The pending acquisition of that permit, while request memory is exhausted.
     wanted: Option<Pin<Box<dyn Future<Output = Memory> + Send>>>,
     in_flight: VecDeque<InFlight>,
-    /// The last request, while no other may be dispatched.
+    /// The latest request, if it blocks the dispatch of later ones.
     first: Option<First>,
     outbox: Outbox,
     stopwatch: Stopwatch,
-    /// While a quota has the client pause, nothing more is taken from it (KIP-219).
+    /// End of the quota throttle. No requests are read until then (KIP-219).
     pause: Option<Instant>,
-    /// Whether a login bounds what may come.
+    /// Whether authentication is in progress, which limits the frame size.
     is_login: bool,
-    /// Whether the last answer was given.
+    /// Whether the final response has been queued.
     is_over: bool,
 }
 
@@ -131,14 +132,14 @@ impl<T: Transport> Connection<T> {
         }
     }
 
-    /// Serves until the client leaves, breaks the protocol, or the broker stops.
+    /// Serves requests until the client disconnects or violates the protocol, or the broker shuts down.
     pub(super) async fn serve(&mut self, mut stop: watch::Receiver<bool>) -> Ended {
         let idle = self.context.limits.max_idle;
         let mut deadline = Instant::now() + idle;
-        // Reads move the deadline; the timer follows when it fires, so that a busy connection does not wind it each time.
+        // Reads only move the deadline. The timer is reset when it fires, so a busy connection avoids a reset per read.
         let next = |session: &Session, deadline| session.login_deadline().map_or(deadline, |login| login.min(deadline));
         let mut alarm = std::pin::pin!(sleep_until(next(&self.session, deadline)));
-        // One future for the whole connection: to be made anew at every turn, it would have to queue up anew.
+        // One future for the connection's lifetime. Recreating it in each iteration would register the waker again.
         let mut stopping = std::pin::pin!(async move { drop(stop.wait_for(|stop| *stop).await) });
         let mut is_stopping = false;
         loop {
@@ -214,7 +215,7 @@ impl<T: Transport> Connection<T> {
         }
     }
 
-    /// Reads what the socket has, and tells when that came. `None` when it was nothing after all.
+    /// Reads from the socket and returns the receive time, or `None` if no data was available.
     fn receive(&mut self) -> Result<Option<Instant>, Ended> {
         self.frames.attach(&self.context.buffers);
         match self.stream.receive(self.frames.spare()) {
@@ -228,12 +229,12 @@ impl<T: Transport> Connection<T> {
         }
     }
 
-    /// Whether nothing is being done for the client.
+    /// Returns whether no request is in progress.
     fn is_idle(&self) -> bool {
         self.in_flight.is_empty() && self.first.is_none()
     }
 
-    /// Whether another request may be dispatched.
+    /// Returns whether another request may be dispatched.
     fn has_room(&self) -> bool {
         !self.is_over
             && self.pause.is_none()
@@ -242,7 +243,7 @@ impl<T: Transport> Connection<T> {
             && self.outbox.unsent() < MAX_UNSENT
     }
 
-    /// Dispatches every whole frame, queues every answer whose turn it is, and writes.
+    /// Dispatches all complete frames, queues the responses that are next in order, and writes them.
     async fn turn(&mut self) -> Result<(), Ended> {
         loop {
             let all = self.dispatch()?;
@@ -257,7 +258,7 @@ impl<T: Transport> Connection<T> {
                 let took = self.stopwatch.sent(since, &self.context.metrics);
                 self.session.count(took);
             }
-            // Frames for which there is room only now came long ago: no event of the socket would tell of them.
+            // Frames that can only now be dispatched are already buffered, so no socket event would announce them.
             let may_claim = self.parked.is_some() && self.in_flight.is_empty() && self.wanted.is_none();
             if (all && !may_claim) || !self.has_room() {
                 return Ok(());
@@ -265,7 +266,7 @@ impl<T: Transport> Connection<T> {
         }
     }
 
-    /// Takes memory for a frame, or queues up for it.
+    /// Acquires memory for a frame, or starts waiting for it.
     fn claim(&mut self, len: usize) {
         let most = self.context.frame_memory_kib;
         let kib = u32::try_from(len.div_ceil(1024)).unwrap_or(u32::MAX).min(most);
@@ -276,12 +277,14 @@ impl<T: Transport> Connection<T> {
         }
     }
 
-    /// The memory of a whole frame, for as long as its answer takes; `None` when the frame must wait for it.
+    /// Returns the memory permit for a complete frame, which is held until the response is ready. Returns `None` if the
+    /// frame must wait for memory.
     fn memory_of(&mut self, frame: &Bytes) -> Option<Memory> {
         if frame.len() <= SMALL_FRAME || self.is_login {
             return Some(None);
         }
-        // Answers that are due give memory back, so they go first; only a connection that holds none may wait.
+        // In-flight requests release memory when they complete, so they go first. Only a connection that holds no
+        // memory may wait for it.
         if self.memory.is_none() && self.wanted.is_none() {
             self.claim(frame.len());
             if !self.in_flight.is_empty() {
@@ -289,7 +292,7 @@ impl<T: Transport> Connection<T> {
             }
         }
         let mut memory = self.memory.take()?;
-        // What it took to receive the frame may have been more.
+        // Receiving the frame may have needed more memory than holding it does.
         let excess = memory.num_permits().saturating_sub(frame.len().div_ceil(1024));
         drop(memory.split(excess));
         Some(Some(memory))
@@ -310,7 +313,7 @@ impl<T: Transport> Connection<T> {
         self.session.client_id().map(|id| id.chars().take(MAX_LOGGED_CLIENT_ID).collect())
     }
 
-    /// Dispatches whole frames while there is room. `false` when it ended for the lack of it.
+    /// Dispatches complete frames. Returns `false` if it stopped because no more requests may be dispatched.
     fn dispatch(&mut self) -> Result<bool, Ended> {
         while self.has_room() {
             let Some(frame) = self.parked.take().map_or_else(|| self.next_frame(), |frame| Ok(Some(frame)))? else {
@@ -331,7 +334,7 @@ impl<T: Transport> Connection<T> {
         Ok(false)
     }
 
-    /// Gives a request its place: its answer goes out, waits for its turn, or is worked for.
+    /// Handles the result of a dispatch: sends the response, queues it in order, or installs a barrier.
     fn settle(&mut self, dispatched: Dispatched, mut asked: Asked, memory: Memory) -> Result<(), Ended> {
         let slot = match dispatched {
             Dispatched::Now(answer) if self.in_flight.is_empty() => return self.take(answer, asked),
@@ -350,14 +353,14 @@ impl<T: Transport> Connection<T> {
         Ok(())
     }
 
-    /// Writes what the socket takes.
+    /// Writes as much as the socket accepts.
     async fn write(&mut self) -> io::Result<()> {
         loop {
             match self.stream.send(&mut self.outbox)? {
                 Progress::Done | Progress::Blocked => return Ok(()),
                 Progress::Yield => tokio::task::yield_now().await,
                 Progress::Cold(slice) => {
-                    // Off the worker: a disk may take milliseconds.
+                    // A disk read can take milliseconds, so it runs off the async worker.
                     let len = slice.len;
                     self.context.cold_reads.warm(slice).await?;
                     self.outbox.warmed(len);
@@ -366,12 +369,12 @@ impl<T: Transport> Connection<T> {
         }
     }
 
-    /// Has the client pause after an answer, if it used more than a quota allows.
+    /// Throttles the client after this response if it exceeded a quota.
     fn pause_after(&mut self, answer: &mut Answer, asked: &Asked) {
         let worked = Worked { key: asked.api(), version: asked.version(), time: self.stopwatch.work(asked) };
         let ms = self.session.pause_after(worked, answer);
         if ms > 0 {
-            // Of requests that were under way together, the last to end it counts.
+            // With several requests in flight, the latest end time applies.
             self.pause = self.pause.max(Some(Instant::now() + Duration::from_millis(ms.into())));
         }
     }
@@ -399,7 +402,7 @@ impl<T: Transport> Connection<T> {
     }
 }
 
-/// Resolves when a pause is over.
+/// Resolves when the throttle ends.
 async fn over(pause: Option<Instant>) {
     match pause {
         Some(until) => sleep_until(until).await,
@@ -407,7 +410,7 @@ async fn over(pause: Option<Instant>) {
     }
 }
 
-/// Resolves when the memory that a connection waits for is there.
+/// Resolves when the requested memory is granted.
 async fn granted(wanted: &mut Option<Pin<Box<dyn Future<Output = Memory> + Send>>>) -> Memory {
     match wanted {
         Some(wanted) => wanted.await,
@@ -415,7 +418,7 @@ async fn granted(wanted: &mut Option<Pin<Box<dyn Future<Output = Memory> + Send>
     }
 }
 
-/// Resolves when the work that comes first is done, with what becomes of its request.
+/// Resolves with the dispatch result when the barrier's work is done.
 async fn done(first: &mut Option<First>) -> (Dispatched, First) {
     poll_fn(|cx| {
         let Some(mut done) = first.take() else { return Poll::Pending };
@@ -430,7 +433,7 @@ async fn done(first: &mut Option<First>) -> (Dispatched, First) {
     .await
 }
 
-/// Resolves with the answer at the front of the queue.
+/// Resolves with the response at the front of the queue.
 async fn front(in_flight: &mut VecDeque<InFlight>) -> (Answer, Asked) {
     poll_fn(|cx| {
         let Some(first) = in_flight.front_mut() else { return Poll::Pending };
@@ -448,7 +451,7 @@ async fn front(in_flight: &mut VecDeque<InFlight>) -> (Answer, Asked) {
     .await
 }
 
-/// The front answer if it is there already.
+/// Returns the response at the front of the queue if it is ready.
 async fn poll_front_once(in_flight: &mut VecDeque<InFlight>) -> Option<(Answer, Asked)> {
     let mut waiting = std::pin::pin!(front(in_flight));
     poll_fn(|cx| match waiting.as_mut().poll(cx) {

@@ -1,4 +1,4 @@
-//! Length-prefixed frames out of a byte stream, each a slice of the receive buffer.
+//! Splits a byte stream into length-prefixed frames. Each frame is a slice of the receive buffer.
 
 use bytes::buf::Limit;
 use bytes::{Buf as _, BufMut as _, Bytes, BytesMut};
@@ -6,7 +6,7 @@ use tokio::sync::OwnedSemaphorePermit;
 
 use super::buffers::{BUFFER_SIZE, BufferPool};
 
-/// Why a stream cannot be Kafka's protocol.
+/// An error in the framing of the Kafka protocol.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub(super) enum FrameError {
     /// The length prefix is negative or above `socket.request.max.bytes`.
@@ -18,35 +18,36 @@ pub(super) enum FrameError {
          sasl.server.max.receive.size"
     )]
     SaslSize(i32, i32),
-    /// It begins as a TLS handshake does.
+    /// The stream starts with a TLS handshake.
     #[error(
-        "the client speaks TLS, and this listener does not: it is for security.protocol=PLAINTEXT or SASL_PLAINTEXT"
+        "the client started a TLS handshake on a listener without TLS; set security.protocol=PLAINTEXT or \
+         SASL_PLAINTEXT on the client"
     )]
     Tls,
 }
 
-/// The received bytes that are not requests yet.
+/// Received bytes that have not been split into requests yet.
 #[derive(Debug)]
 pub(super) struct Frames {
     buffer: BytesMut,
-    /// Capacity of the buffer from its front on.
+    /// Capacity of the buffer, measured from the start of its allocation.
     whole: usize,
     max_frame: i32,
-    /// The pooled buffer's share of the memory. Without one, reads are small.
+    /// Memory permit of the pooled buffer. Without one, reads are small.
     share: Option<OwnedSemaphorePermit>,
-    /// Whether nobody has logged in. Then the memory that connections share is not touched: what is kept grows with the bytes
-    /// that came, up to the one frame that may come.
+    /// Whether the client has yet to authenticate. Until it does, the connection uses no shared memory: its buffer
+    /// grows with the bytes received, up to the size of one frame.
     is_stranger: bool,
 }
 
-/// Frames above this take from the broker's request memory until they are answered.
+/// Frames above this size hold request memory until their response is ready.
 pub(super) const SMALL_FRAME: usize = 16 * 1024;
-/// Frames up to this size are received into one allocation; larger ones grow as their bytes arrive, so that a length
-/// prefix alone costs a client's peer nothing.
+/// Frames up to this size are received into one allocation. Larger ones grow as their bytes arrive, so that a length
+/// prefix alone cannot force a large allocation.
 const TRUSTED_FRAME: usize = 1024 * 1024;
-/// Buffers above the pool's size are multiples of this, so that frames that differ by a little share one.
+/// Buffers above the pool's size are rounded up to a multiple of this, so that frames of similar size can reuse one.
 const GRAIN: usize = 64 * 1024;
-/// Less than this is not worth a read of its own: moving as much costs less.
+/// Minimum read size. Moving this many bytes is cheaper than a separate read.
 const WORTH_A_READ: usize = 32 * 1024;
 
 impl Frames {
@@ -54,17 +55,17 @@ impl Frames {
         Frames { buffer: BytesMut::new(), whole: 0, max_frame, share: None, is_stranger: false }
     }
 
-    /// Those of a connection that somebody has yet to log in on.
+    /// Creates the decoder for a connection that has not authenticated yet.
     pub(super) fn of_stranger(max_frame: i32) -> Frames {
         Frames { is_stranger: true, ..Frames::new(max_frame) }
     }
 
-    /// Bounds the frames that come from now on, from somebody who is in.
+    /// Marks the client as authenticated and sets the size limit for later frames.
     pub(super) fn welcome(&mut self, max_frame: i32) {
         (self.max_frame, self.is_stranger) = (max_frame, false);
     }
 
-    /// The next whole frame, without its length prefix.
+    /// Returns the next complete frame, without its length prefix.
     pub(super) fn next(&mut self) -> Result<Option<Bytes>, FrameError> {
         let Some(len) = self.pending_len()? else { return Ok(None) };
         if self.buffer.len() < 4 + len {
@@ -74,7 +75,7 @@ impl Frames {
         Ok(Some(self.buffer.split_to(len).freeze()))
     }
 
-    /// The length of the frame at the front, when its prefix has arrived.
+    /// Returns the length of the next frame, once its prefix has arrived.
     fn pending_len(&self) -> Result<Option<usize>, FrameError> {
         let Some(prefix) = self.buffer.first_chunk::<4>() else { return Ok(None) };
         let len = i32::from_be_bytes(*prefix);
@@ -85,7 +86,7 @@ impl Frames {
         }
     }
 
-    /// The memory that the frame at the front takes, if it has begun and needs more than the connection has anyway.
+    /// Returns the memory needed by the next frame, if it is partly received and exceeds the connection's own buffer.
     pub(super) fn large(&self) -> Option<usize> {
         if self.is_stranger {
             return None;
@@ -95,8 +96,8 @@ impl Frames {
         (len > at_hand && self.buffer.len() < len).then(|| len.max(self.whole).max(BUFFER_SIZE))
     }
 
-    /// Room for the next read. A large frame is read up to its end and no further: what a read takes of the frame
-    /// behind it would have to be moved to the front of the buffer when this one is gone.
+    /// Returns the space for the next read. A read stops at the end of a large frame, because any bytes of the
+    /// following frame would later have to be moved to the front of the buffer.
     pub(super) fn spare(&mut self) -> Limit<&mut BytesMut> {
         let len = self.buffer.len();
         let missing = match self.pending_len() {
@@ -116,16 +117,18 @@ impl Frames {
         (&mut self.buffer).limit(most.min(room))
     }
 
-    /// Sees to it that the buffer holds `wanted` bytes, what is in it included. Between frames it begins again at its
-    /// front, so that the next one fits without being moved. The buffer never grows by itself: then its capacity would
-    /// not be known, and one that is half used up would pass for a small one.
+    /// Ensures that the buffer can hold `wanted` bytes, including its contents. Between frames it rewinds to the front,
+    /// so that the next frame fits without being moved.
+    ///
+    /// The buffer must never grow implicitly. Its full capacity would then be unknown, and a half-consumed buffer would
+    /// be mistaken for a small one.
     fn make_room(&mut self, wanted: usize) {
         let len = self.buffer.len();
         let has_some = self.is_stranger && self.buffer.capacity() > len;
         if len > 0 && (self.buffer.capacity() >= wanted || has_some) {
             return;
         }
-        // To the front; not if a request that still waits holds a part of the buffer.
+        // Rewind to the front. This fails if a pending request still holds part of the buffer.
         let is_whole = self.buffer.try_reclaim(self.whole - len);
         if !is_whole || self.whole < wanted {
             let least = if self.share.is_some() || self.large().is_some() { BUFFER_SIZE } else { SMALL_FRAME };
@@ -141,8 +144,7 @@ impl Frames {
         }
     }
 
-    /// Puts a pooled buffer under what has been received, unless a large frame has its own memory or the pool's is all
-    /// in use.
+    /// Moves the received bytes into a pooled buffer, unless a large frame has its own memory or the pool is exhausted.
     pub(super) fn attach(&mut self, pool: &BufferPool) {
         if self.share.is_none()
             && !self.is_stranger
@@ -154,8 +156,8 @@ impl Frames {
         }
     }
 
-    /// Gives the buffer back before the connection waits. Only the little that has come of a small frame is kept, in
-    /// memory of its size; what was received of a large one stays where it is, and is accounted for.
+    /// Returns the buffer to the pool before the connection waits. A partial small frame is copied to an allocation of
+    /// its own size. A partial large frame stays in place and remains accounted for.
     pub(super) fn detach(&mut self, pool: &BufferPool) {
         let is_small = self.share.is_none() && !self.buffer.is_empty() && self.buffer.capacity() <= 2 * SMALL_FRAME;
         if self.buffer.capacity() == 0 || is_small || self.buffer.len() > SMALL_FRAME || self.large().is_some() {
@@ -179,7 +181,7 @@ mod tests {
     }
 
     #[test]
-    fn frames_come_out_whole_and_in_order() {
+    fn returns_complete_frames_in_order() {
         let mut frames = fed(&[0, 0, 0, 2, 7, 8, 0, 0, 0, 1, 9, 0, 0]);
         assert_eq!(frames.next(), Ok(Some(Bytes::from_static(&[7, 8]))));
         assert_eq!(frames.next(), Ok(Some(Bytes::from_static(&[9]))));
@@ -188,7 +190,7 @@ mod tests {
     }
 
     #[test]
-    fn a_large_frame_is_read_to_its_end_and_the_next_begins_at_the_front() {
+    fn reads_a_large_frame_to_its_end_and_rewinds_the_buffer() {
         let len = 700_000usize;
         let mut frames = Frames::new(1 << 20);
         frames.spare().put_slice(&(len as i32).to_be_bytes());
@@ -204,18 +206,18 @@ mod tests {
         let front = frames.buffer.as_ptr();
         assert_eq!(frames.next().map(|frame| frame.map(|bytes| bytes.len())), Ok(Some(len)));
         frames.spare().put_slice(&[0, 0, 0, 1]);
-        assert_eq!(frames.buffer.as_ptr(), front, "the buffer is used again, and nothing was moved");
+        assert_eq!(frames.buffer.as_ptr(), front, "the buffer is reused and nothing was moved");
         let pool = BufferPool::new(1, 1 << 20);
         frames.buffer.clear();
         frames.detach(&pool);
         frames.attach(&pool);
         frames.spare().put_slice(&(len as i32).to_be_bytes());
-        assert!(frames.spare().remaining_mut() > len - BUFFER_SIZE, "the pool kept it whole");
+        assert!(frames.spare().remaining_mut() > len - BUFFER_SIZE, "the pool kept its full capacity");
         assert_eq!(frames.buffer.as_ptr(), front);
     }
 
     #[test]
-    fn a_connection_that_waits_keeps_no_more_than_the_little_it_has() {
+    fn waiting_connection_keeps_only_its_partial_frame() {
         let pool = BufferPool::new(4, 1 << 20);
         let mut frames = Frames::new(1 << 20);
         frames.attach(&pool);
@@ -231,12 +233,12 @@ mod tests {
     }
 
     #[test]
-    fn without_a_pooled_buffer_reads_are_small_and_frames_above_them_are_large() {
+    fn uses_small_reads_without_a_pooled_buffer() {
         let pool = BufferPool::new(4, BUFFER_SIZE);
         let (mut first, mut second) = (Frames::new(1 << 20), Frames::new(1 << 20));
         first.attach(&pool);
         second.attach(&pool);
-        assert!(first.share.is_some() && second.share.is_none(), "there is memory for one");
+        assert!(first.share.is_some() && second.share.is_none(), "the pool has memory for only one buffer");
         for frames in [&mut first, &mut second] {
             frames.spare().put_slice(&20_000i32.to_be_bytes());
         }
@@ -244,13 +246,13 @@ mod tests {
         assert!(second.buffer.capacity() <= 2 * SMALL_FRAME);
         first.detach(&pool);
         second.detach(&pool);
-        assert!(second.buffer.len() == 4, "the frame has begun, and stays");
+        assert!(second.buffer.len() == 4, "the partial frame is kept");
         second.attach(&pool);
         assert!(second.share.is_none(), "it gets its own memory, not the pool's");
     }
 
     #[test]
-    fn a_stranger_makes_the_broker_keep_what_he_sent_and_no_shared_memory() {
+    fn unauthenticated_client_uses_no_shared_memory() {
         let (pool, len) = (BufferPool::new(4, 1 << 20), 65_536);
         let mut frames = Frames::of_stranger(len);
         frames.attach(&pool);
@@ -273,7 +275,7 @@ mod tests {
     }
 
     #[test]
-    fn a_length_outside_the_bound_is_refused_at_its_prefix() {
+    fn rejects_an_invalid_length_prefix() {
         assert_eq!(fed(&[0, 0, 0, 101]).next(), Err(FrameError::Size(101, 100)));
         assert_eq!(fed(&[0xff, 0xff, 0xff, 0xff]).next(), Err(FrameError::Size(-1, 100)));
         assert!(fed(b"GET / HTTP/1.1\r\n").next().is_err());

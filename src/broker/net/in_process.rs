@@ -1,5 +1,5 @@
-//! Requests from this process: through the same gate, without a socket, so that neither TLS nor logins stand between a node
-//! and its own admin daemon. The daemon asks for itself, or for somebody who has logged in there.
+//! In-process connections. Requests go through the normal request pipeline but use no socket, so a node's own admin
+//! daemon needs neither TLS nor SASL. The daemon sends requests as itself or on behalf of an authenticated user.
 
 use std::io;
 use std::net::SocketAddr;
@@ -17,35 +17,36 @@ use crate::runtime::controller_link::enclose;
 use logbus_client::{ClientConfig, ClientError, Connection};
 use logbus_model::Principal;
 
-/// Bytes that either side may be ahead of the other.
+/// Buffer size of the stream in each direction, in bytes.
 const BUFFER: usize = 64 * 1024;
-/// The longest wait for another broker's answer. Whoever asked has given up before.
+/// Timeout for another broker's response. The caller's own timeout is shorter.
 const PATIENCE: Duration = Duration::from_secs(60);
 
-/// Somebody who has logged in at the admin daemon.
+/// A user who has authenticated with the admin daemon.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Asker {
-    /// Who he is.
+    /// The user's principal.
     pub principal: Principal,
-    /// Where he is.
+    /// The user's remote address.
     pub peer: SocketAddr,
 }
 
-/// Opens a stream to the broker. Answers name brokers as `listener` does. It ends with its other end.
+/// Opens a stream to the broker. Responses list the broker endpoints of `listener`. The session ends when the stream is
+/// dropped.
 pub fn connect(broker: &Arc<Broker>, listener: &Arc<str>) -> DuplexStream {
     begin(Session::own(Arc::clone(broker), Arc::clone(listener)))
 }
 
-/// The same for somebody, whose rights count.
+/// Opens a stream to the broker on behalf of `caller`, whose ACLs apply.
 pub fn connect_for(broker: &Arc<Broker>, listener: &Arc<str>, asker: &Asker) -> DuplexStream {
     let (listener, principal) = (Arc::clone(listener), asker.principal.clone());
     begin(Session::known(Arc::clone(broker), listener, asker.peer, principal))
 }
 
-/// Opens a stream to another broker, which serves somebody as if he had logged in there.
+/// Opens a stream to another broker, which serves the requests as if `caller` had authenticated with it.
 ///
 /// # Errors
-/// When the broker cannot be reached.
+/// Fails if the broker is unreachable.
 pub async fn reach_for(broker: &Arc<Broker>, asker: &Asker, address: &str) -> Result<DuplexStream, ClientError> {
     let config = ClientConfig {
         client_id: format!("broker-{}", broker.id),
@@ -69,7 +70,7 @@ fn tell_end(outcome: io::Result<()>) {
     if let Err(e) = outcome
         && e.kind() != io::ErrorKind::UnexpectedEof
     {
-        tracing::debug!("a stream of this process ended: {e}");
+        tracing::debug!("in-process connection closed: {e}");
     }
 }
 
@@ -80,7 +81,7 @@ async fn frame(stream: &mut DuplexStream) -> io::Result<Bytes> {
     Ok(frame.into())
 }
 
-/// One request after the other: whoever shares the process opens another stream for what may wait.
+/// Serves requests one at a time. Callers open a separate stream for requests that may block.
 async fn serve(mut session: Session, mut stream: DuplexStream) -> io::Result<()> {
     loop {
         let frame = frame(&mut stream).await?;
@@ -93,26 +94,26 @@ async fn serve(mut session: Session, mut stream: DuplexStream) -> io::Result<()>
             }
             Answer::Nothing | Answer::Held(None, _) => {}
             Answer::Close(reason) => return Err(io::Error::other(reason)),
-            Answer::Last(_) => return Err(io::Error::other("nobody logged in")),
+            Answer::Last(_) => return Err(io::Error::other("authentication failed")),
         }
         tokio::time::sleep(pause).await;
     }
 }
 
-/// Has another broker serve the requests, each in an envelope that says who asks.
+/// Forwards each request to another broker, in an Envelope request that identifies the caller.
 async fn pass_on(connection: &Connection, asker: &Asker, mut stream: DuplexStream) -> io::Result<()> {
     loop {
         let envelope = enclose(&asker.principal, asker.peer.ip(), frame(&mut stream).await?);
-        // It is not among the versions that brokers tell.
+        // Brokers do not advertise Envelope in ApiVersions.
         let answer = connection.send_in(&envelope, 0, PATIENCE).await.map_err(io::Error::other)?;
         match answer.response_data {
             Some(data) => {
-                // An answer came in a frame, and is shorter.
+                // The data arrived inside a frame, so its length fits.
                 stream.write_u32(data.len() as u32).await?;
                 stream.write_all(&data).await?;
             }
             None if answer.error_code == 0 => {}
-            None => return Err(io::Error::other(format!("{} refused an envelope", connection.address()))),
+            None => return Err(io::Error::other(format!("{} rejected the Envelope request", connection.address()))),
         }
     }
 }

@@ -1,4 +1,4 @@
-//! Accepting connections, within limits.
+//! Accepts connections and enforces connection quotas.
 
 use std::collections::HashMap;
 use std::io;
@@ -32,10 +32,10 @@ use logbus_credentials::ListenerTls;
 use logbus_model::{Principal, TimestampMs};
 use logbus_state::quotas::Span;
 
-/// How long a client may take for its part of a TLS handshake.
+/// Timeout for a client to complete the TLS handshake.
 const HANDSHAKE: Duration = Duration::from_secs(10);
 
-/// What connections may take.
+/// Broker-wide connection limits.
 #[derive(Clone, Debug)]
 pub struct ConnectionLimits {
     /// `socket.request.max.bytes`.
@@ -44,42 +44,43 @@ pub struct ConnectionLimits {
     pub max_connections: usize,
     /// `max.connections.per.ip`.
     pub max_connections_per_ip: usize,
-    /// `max.connection.creation.rate`, over all listeners; none for no bound.
+    /// `max.connection.creation.rate`, over all listeners. `None` means unlimited.
     pub max_creation_rate: Option<u32>,
-    /// The same by listener.
+    /// Per-listener limits.
     pub listeners: Vec<ListenerLimits>,
-    /// The time over which connections are counted.
+    /// The quota window for the connection creation rate.
     pub span: Span,
     /// `connections.max.idle.ms`.
     pub max_idle: Duration,
-    /// Memory that requests may take from their first byte to their answer (`queued.max.request.bytes`).
+    /// Maximum memory held by requests, from their first byte until the response (`queued.max.request.bytes`).
     pub request_memory: usize,
 }
 
-/// What the connections of one listener may take.
+/// Connection limits of one listener.
 #[derive(Clone, Debug)]
 pub struct ListenerLimits {
-    /// Its name.
+    /// The listener name.
     pub name: String,
-    /// Its `max.connections`.
+    /// The listener's `max.connections`.
     pub max_connections: usize,
-    /// Its `max.connection.creation.rate`; none for no bound.
+    /// The listener's `max.connection.creation.rate`. `None` means unlimited.
     pub max_creation_rate: Option<u32>,
-    /// Whether it is for nodes alone: they need not wait until clients leave a place, nor take turns with them.
+    /// Whether only other nodes use the listener. If so, it is exempt from the broker-wide connection count and rate
+    /// limits.
     pub is_for_nodes: bool,
 }
 
-/// What all connections share.
+/// State shared by all connections.
 #[derive(Debug)]
 pub struct NetContext {
     pub(super) limits: ConnectionLimits,
     pub(super) buffers: BufferPool,
-    /// Memory of large frames, a permit a KiB.
+    /// Memory for large frames, one permit per KiB.
     pub(super) request_memory: Arc<Semaphore>,
     pub(super) frame_memory_kib: u32,
     pub(super) cold_reads: ColdReads,
     pub(super) metrics: Arc<Metrics>,
-    /// What is left of `max.connections`.
+    /// Slots for the broker-wide `max.connections`.
     places: Places,
     per_ip: AtomicUsize,
     pace: Mutex<Pace>,
@@ -87,7 +88,7 @@ pub struct NetContext {
     open: Mutex<HashMap<IpAddr, usize>>,
 }
 
-/// What the connections of a listener share beside that.
+/// Quota state shared by the connections of one listener.
 #[derive(Debug)]
 struct OfListener {
     places: Places,
@@ -96,8 +97,8 @@ struct OfListener {
 }
 
 impl NetContext {
-    /// Takes new values of `max.connections`, `max.connections.per.ip` and `max.connection.creation.rate`, those of listeners
-    /// as well. Connections that are open stay.
+    /// Updates `max.connections`, `max.connections.per.ip` and `max.connection.creation.rate`, including the
+    /// per-listener values. Open connections are not closed.
     pub fn set_connections(&self, limits: &ConnectionLimits) {
         self.pace.lock().set_rate(limits.max_creation_rate);
         self.places.set(limits.max_connections);
@@ -110,14 +111,16 @@ impl NetContext {
         }
     }
 
-    /// A context within `limits`.
+    /// Creates a context that enforces `limits`.
     ///
-    /// The memory of requests has two parts, so that no two connections can wait for each other. A quarter are receive
-    /// buffers: nobody waits for one, a connection that gets none reads less at a time. The rest is for large frames:
-    /// a connection asks for the whole of a frame before it receives more of it, holds nothing else that others wait
-    /// for, and when it has its memory needs no more to receive, serve and answer the frame. Those who wait are served
-    /// in the order they came, and do not read, which pushes back on their clients. What a connection holds beside
-    /// this is bounded for each: the beginning of a small frame, and little more than 64 KiB of answers.
+    /// Request memory is split in two, so that connections cannot deadlock on it:
+    ///
+    /// - A quarter is for receive buffers. No connection waits for one; without a buffer it reads less at a time.
+    /// - The rest is for large frames. A connection reserves the whole frame before it receives more of it, and holds
+    ///   nothing else that others wait for. It then needs no more memory to receive, handle and respond to the request.
+    ///
+    /// Waiting connections are served in FIFO order and do not read, which applies backpressure to their clients. All
+    /// other memory is bounded per connection: a partial small frame, and little more than 64 KiB of responses.
     pub fn new(limits: ConnectionLimits, metrics: Arc<Metrics>, page_cache: Option<Arc<PageCacheBound>>) -> NetContext {
         let for_buffers = limits.request_memory / 4;
         let largest = usize::try_from(limits.max_frame_bytes).unwrap_or(0) + 4;
@@ -145,18 +148,19 @@ impl NetContext {
         }
     }
 
-    /// How long a new connection has to wait for its turn.
+    /// Records a new connection and returns how long the creation rate quota delays it.
     fn turn(&self, listener: &str) -> Duration {
         let (now, of_listener) = (TimestampMs::steady(), self.listeners.get(listener));
         let own = of_listener.map_or(Duration::ZERO, |of| of.pace.lock().turn(now));
         if of_listener.is_some_and(|of| of.is_for_nodes) { own } else { own.max(self.pace.lock().turn(now)) }
     }
 
-    /// Places among the `max.connections` of the listener and of the node: whoever comes when all are taken waits for one, as
-    /// with Kafka (`ConnectionQuotas.waitForConnectionSlot`).
+    /// Acquires a slot under the listener's and the broker's `max.connections`. Waits if none is free, like Kafka's
+    /// `ConnectionQuotas.waitForConnectionSlot`.
     async fn place(&self, peer: SocketAddr, listener: &str) -> Option<Taken> {
         let of_listener = self.listeners.get(listener);
-        let full = || limited!(info, %peer, listener, "max.connections reached: new connections wait until one ends");
+        let full =
+            || limited!(info, %peer, listener, "max.connections reached; new connections must wait for a free slot");
         let wait = async |places: &Places| match places.look() {
             Some(place) => Some(place),
             None => {
@@ -189,16 +193,16 @@ impl NetContext {
     }
 }
 
-/// The places of a connection.
+/// The slots that a connection holds.
 #[derive(Debug, Default)]
 struct Taken {
-    /// Among all; that of a node may have none.
+    /// The broker-wide slot. A connection from another node may have none.
     place: Option<Place>,
-    /// Among those of its listener.
+    /// The listener's slot.
     own: Option<Place>,
 }
 
-/// A connection's place in the count; given back when dropped.
+/// Guard that counts a connection against the limits until it is dropped.
 struct Admitted {
     context: Arc<NetContext>,
     ip: IpAddr,
@@ -226,7 +230,7 @@ impl Drop for Admitted {
     }
 }
 
-/// A bound socket that turns into connections.
+/// A bound socket that accepts connections.
 #[derive(Debug)]
 pub struct Listener {
     name: String,
@@ -235,47 +239,47 @@ pub struct Listener {
     kernel: Option<KernelTls>,
 }
 
-/// What the connections of a listener have in common.
+/// State shared by the connections of a listener.
 struct Door {
     name: Arc<str>,
     broker: Arc<Broker>,
     context: Arc<NetContext>,
     stop: watch::Receiver<bool>,
-    /// What new connections shake hands with; nothing where they do not.
+    /// TLS config for new connections. `None` for a plaintext listener.
     tls: Option<Arc<ArcSwap<ListenerTls>>>,
     kernel: Option<KernelTls>,
     refusals: Mutex<Refusals>,
-    /// The same for those who broke the protocol.
+    /// Limits the logging of protocol violations.
     breaches: Mutex<Refusals>,
 }
 
 impl Listener {
-    /// Takes a bound socket; `name` is the listener's name in the configuration.
+    /// Wraps a bound socket. `name` is the listener name from the config.
     pub const fn new(name: String, socket: TcpListener) -> Listener {
         Listener { name, socket, tls: None, kernel: None }
     }
 
-    /// Has it speak TLS, each new connection with what `tls` holds then.
+    /// Enables TLS. Each new connection uses the current value of `tls`.
     #[must_use]
     pub fn with_tls(self, tls: Option<Arc<ArcSwap<ListenerTls>>>) -> Listener {
         Listener { tls, ..self }
     }
 
-    /// Has the kernel seal what goes out over TLS, if it can.
+    /// Enables kernel TLS for outgoing data, where it is supported.
     #[must_use]
     pub fn with_kernel_tls(self, kernel: Option<KernelTls>) -> Listener {
         Listener { kernel, ..self }
     }
 
-    /// The address it is bound to.
+    /// Returns the bound address.
     ///
     /// # Errors
-    /// When the socket is gone.
+    /// Fails if the socket is no longer valid.
     pub fn local_addr(&self) -> io::Result<SocketAddr> {
         self.socket.local_addr()
     }
 
-    /// Accepts until told to stop.
+    /// Accepts connections until `stop` is set.
     pub async fn run(self, broker: Arc<Broker>, context: Arc<NetContext>, mut stop: watch::Receiver<bool>) {
         let door = Arc::new(Door {
             name: self.name.into(),
@@ -316,7 +320,7 @@ impl Listener {
                     }
                 }
                 Err(e) => {
-                    // Out of descriptors, most likely: accepting at once again would only spin.
+                    // Most likely out of file descriptors. Retrying immediately would spin.
                     limited!(warn, listener = %name, error = %e, "cannot accept a connection");
                     tokio::time::sleep(Duration::from_millis(100)).await;
                 }
@@ -326,9 +330,10 @@ impl Listener {
 }
 
 impl Door {
-    /// Has somebody wait who connects too fast, and closes the connection then: at once, he would only come again at once.
+    /// Closes a connection that exceeded its IP's connection rate quota, after a delay. Without the delay, the client
+    /// would reconnect immediately.
     fn keep_out(&self, stream: TcpStream, peer: SocketAddr, wait: Duration) {
-        debug!(%peer, listener = %self.name, "connection refused: a quota bounds how fast its address may connect");
+        debug!(%peer, listener = %self.name, "rejected connection: the IP address exceeded its connection_creation_rate quota");
         if let Some(place) = self.context.places.look() {
             tokio::spawn(async move {
                 tokio::time::sleep(wait).await;
@@ -341,7 +346,7 @@ impl Door {
         let place = match self.context.admit(peer.ip(), &self.name, taken) {
             Ok(place) => place,
             Err(reason) => {
-                limited!(info, %peer, listener = %self.name, reason, "connection refused");
+                limited!(info, %peer, listener = %self.name, reason, "rejected connection");
                 return;
             }
         };
@@ -362,7 +367,7 @@ impl Door {
                         Ok(Ok(stream)) => return door.serve(stream, peer, principal, came).await,
                         Ok(Err(connection)) => connection,
                         Err(error) => {
-                            return limited!(warn, %peer, %error, "the kernel did not take the keys of a connection");
+                            return limited!(warn, %peer, %error, "cannot install the connection's keys for kernel TLS");
                         }
                     },
                     None => connection,
@@ -372,7 +377,7 @@ impl Door {
         }
     }
 
-    /// Serves a client until it leaves.
+    /// Serves a client until the connection closes.
     async fn serve<T: Transport>(&self, stream: T, peer: SocketAddr, principal: Principal, came: Instant) {
         let session = Session::new(Arc::clone(&self.broker), Arc::clone(&self.name), peer, principal).since(came);
         let mut connection = Connection::new(stream, Arc::clone(&self.context), session);
@@ -388,7 +393,7 @@ impl Door {
         }
     }
 
-    /// Gets a new connection its keys, and says who the client is.
+    /// Performs the TLS handshake and returns the connection with the client's principal.
     async fn shake_hands(
         &self,
         stream: TcpStream,
@@ -411,12 +416,12 @@ impl Door {
                     return Some((connection, principal));
                 }
                 Err(error) => {
-                    // The client is told that this is the end.
+                    // Sends close_notify to the client.
                     drop(TlsStream::new(connection));
                     error.to_string()
                 }
             },
-            // So come those who only look whether somebody listens.
+            // Typically a port probe or a health check.
             Ok(Err(error)) if error.kind() == io::ErrorKind::UnexpectedEof => {
                 debug!(%peer, listener = %self.name, "connection closed during the TLS handshake");
                 return None;
@@ -428,11 +433,11 @@ impl Door {
                 }
                 reason
             }
-            Err(_) => format!("the client did not finish within {} s", HANDSHAKE.as_secs()),
+            Err(_) => format!("the client did not complete the handshake within {} s", HANDSHAKE.as_secs()),
         };
         if let Some(untold) = self.refusals.lock().note(Instant::now()) {
             let untold = Some(untold).filter(|count| *count > 0);
-            warn!(%peer, listener = %self.name, reason, untold, "no TLS with a client");
+            warn!(%peer, listener = %self.name, reason, untold, "TLS handshake failed");
         }
         None
     }

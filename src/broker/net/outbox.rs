@@ -1,4 +1,4 @@
-//! Answers on their way out: bytes and file ranges, written in order. File ranges go by `sendfile`.
+//! The send queue of a connection: bytes and file ranges, written in order. File ranges are sent with `sendfile`.
 
 use std::collections::VecDeque;
 use std::io::{self, IoSlice};
@@ -13,33 +13,34 @@ use tokio::net::TcpStream;
 use crate::api::response::{Chunk, Response};
 use logbus_log::FileSlice;
 
-/// File ranges up to this size are read into memory and leave with the bytes around them: one write instead of three.
+/// File ranges up to this size are copied into memory and sent with the surrounding bytes, in one write instead of
+/// three.
 const COPY_AT_MOST: usize = 16 * 1024;
-/// Bytes that one turn sends from files before other tasks get the worker, and that are read from disk at a time.
+/// Maximum number of bytes sent before yielding to other tasks. Also the size of one disk read.
 pub(super) const TURN: usize = 1024 * 1024;
-/// Pieces of one vectored write.
+/// Maximum number of slices in one vectored write.
 const MAX_PIECES: usize = 32;
 
-/// The queue of what a connection has yet to send.
+/// Queue of response data that has not been sent yet.
 #[derive(Debug, Default)]
 pub(super) struct Outbox {
     chunks: VecDeque<Chunk>,
-    /// Bytes of the range at the front that were found in the page cache, or read into it.
+    /// Number of bytes of the first file range that are known to be in the page cache.
     warm: usize,
-    /// Bytes in memory.
+    /// Number of queued bytes held in memory.
     unsent: usize,
 }
 
-/// What one attempt to write came to.
+/// The outcome of a write attempt.
 #[derive(Debug)]
 pub(super) enum Progress {
-    /// Everything is out.
+    /// Everything was sent.
     Done,
-    /// The socket takes no more for now.
+    /// The socket's send buffer is full.
     Blocked,
-    /// A turn's worth is out; more waits.
+    /// The write quantum is used up, and more data is queued.
     Yield,
-    /// This range, with which the front begins, must be read from disk first.
+    /// This range, at the front of the queue, must be read from disk first.
     Cold(FileSlice),
 }
 
@@ -48,12 +49,12 @@ impl Outbox {
         self.chunks.is_empty()
     }
 
-    /// Bytes in memory that the client has not taken yet.
+    /// Returns the number of unsent bytes held in memory.
     pub(super) const fn unsent(&self) -> usize {
         self.unsent
     }
 
-    /// Queues an answer.
+    /// Queues a response.
     pub(super) fn push(&mut self, response: Response) -> io::Result<()> {
         for chunk in response.chunks {
             match chunk {
@@ -75,18 +76,18 @@ impl Outbox {
         self.chunks.push_back(chunk);
     }
 
-    /// Says that the first `len` bytes of the range at the front have been read into the page cache.
+    /// Records that the first `len` bytes of the first file range are now in the page cache.
     pub(super) fn warmed(&mut self, len: usize) {
         self.warm = len;
     }
 
-    /// Writes until the socket is full, everything is out, or the turn is over.
+    /// Writes until the socket is full, the queue is empty, or the write quantum is used up.
     #[inline]
     pub(super) fn write(&mut self, stream: &TcpStream) -> io::Result<Progress> {
         self.write_counted(stream, &mut 0)
     }
 
-    /// The same, and adds to `total` how many bytes went out.
+    /// Like [`Self::write`], and adds the number of bytes sent to `total`.
     #[inline]
     pub(super) fn write_counted(&mut self, stream: &TcpStream, total: &mut u64) -> io::Result<Progress> {
         let mut sent = 0;
@@ -118,8 +119,8 @@ impl Outbox {
         Ok(Progress::Done)
     }
 
-    /// Takes bytes out into `room`, those of files too, for who cannot send a file as it is. Gives how many, and when it is
-    /// none, the range that must be read from disk first.
+    /// Moves queued data, including file ranges, into `buf`, for transports that cannot use `sendfile`. Returns the
+    /// number of bytes. If that is zero, also returns the range that must be read from disk first.
     pub(super) fn take(&mut self, room: &mut [u8]) -> io::Result<(usize, Option<FileSlice>)> {
         let mut taken = 0;
         while let Some(front) = self.chunks.front()
@@ -157,7 +158,7 @@ impl Outbox {
     fn send_bytes(&self, stream: &TcpStream) -> io::Result<usize> {
         match (self.chunks.front(), self.chunks.get(1)) {
             (Some(Chunk::Bytes(one)), None) => stream.try_write(one),
-            // A file range follows: keep the bytes back so that they share its first packet.
+            // A file range follows. Hold the bytes back so that they share its first packet.
             (Some(Chunk::Bytes(one)), Some(Chunk::File(_))) => stream.try_io(Interest::WRITABLE, || {
                 Ok(rustix::net::send(stream.as_fd(), one, SendFlags::MORE | SendFlags::NOSIGNAL)?)
             }),
@@ -199,7 +200,7 @@ impl Outbox {
     }
 }
 
-/// Sees to it that the beginning of a range at the front is known to be in the page cache. Gives what is not.
+/// Checks that the start of `slice` is in the page cache. Returns the range to read from disk if it is not.
 #[inline]
 fn look_ahead(warm: &mut usize, slice: &FileSlice) -> Option<FileSlice> {
     if *warm == 0 {

@@ -1,15 +1,15 @@
-//! How fast connections are taken (`max.connection.creation.rate`).
+//! Limits the connection creation rate (`max.connection.creation.rate`).
 
 use std::time::Duration;
 
 use logbus_model::TimestampMs;
 use logbus_state::quotas::{Span, Window};
 
-/// Says how long the next connection has to wait, by the window that all quotas are measured over.
+/// Computes the delay for each new connection, using the same window as the other quotas.
 #[derive(Debug)]
 pub(super) struct Pace {
     span: Span,
-    /// Connections a second; none for no bound.
+    /// Connections per second. `None` means unlimited.
     rate: Option<u32>,
     taken: Window,
 }
@@ -23,7 +23,7 @@ impl Pace {
         self.rate = rate;
     }
 
-    /// Takes a turn; gives how long to wait for it, which is never longer than a sample.
+    /// Records a connection and returns its delay, which is at most one sample long.
     pub(super) fn turn(&mut self, now: TimestampMs) -> Duration {
         let Some(rate) = self.rate else { return Duration::ZERO };
         self.taken.add(self.span, 1.0, now);
@@ -41,17 +41,17 @@ mod tests {
     }
 
     #[test]
-    fn what_ten_seconds_allow_may_come_at_once_and_the_next_ones_wait_their_turn() {
+    fn allows_a_ten_second_burst_and_then_throttles() {
         let mut pace = Pace::new(Span::new(11, 1), Some(10));
         assert_eq!(waits(&mut pace, 102, 0), [[0; 100].as_slice(), &[100, 200]].concat());
-        assert_eq!(waits(&mut pace, 1, 12_000), [0], "who waited may come at once");
+        assert_eq!(waits(&mut pace, 1, 12_000), [0], "no delay after the window has passed");
     }
 
     #[test]
-    fn without_a_rate_nobody_waits() {
+    fn does_not_throttle_without_a_rate() {
         let mut pace = Pace::new(Span::new(2, 1), None);
         assert_eq!(waits(&mut pace, 1000, 0), [0; 1000]);
         pace.set_rate(Some(1));
-        assert_eq!(waits(&mut pace, 3, 0), [0, 1_000, 1_000], "a second at most");
+        assert_eq!(waits(&mut pace, 3, 0), [0, 1_000, 1_000], "the delay is at most one second");
     }
 }

@@ -1,11 +1,11 @@
-//! Places for connections, whose number can change while some are taken.
+//! Connection slots, with a limit that can change while slots are in use.
 
 use std::sync::Arc;
 
 use parking_lot::Mutex;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
-/// A number of places.
+/// A resizable set of connection slots.
 #[derive(Debug)]
 pub(super) struct Places {
     free: Arc<Semaphore>,
@@ -15,11 +15,11 @@ pub(super) struct Places {
 #[derive(Debug)]
 struct Bound {
     places: usize,
-    /// Places that are to go when those who have them do.
+    /// Number of slots to remove as their holders release them, after the limit was lowered.
     owed: usize,
 }
 
-/// A place that somebody has. Given back by [`Places::leave`]; dropped, it is free as well.
+/// A held slot. Release it with [`ConnectionSlots::release`]. Dropping it also frees the slot.
 pub(super) type Place = OwnedSemaphorePermit;
 
 impl Places {
@@ -28,7 +28,7 @@ impl Places {
         Places { free: Arc::new(Semaphore::new(places)), bound: Mutex::new(Bound { places, owed: 0 }) }
     }
 
-    /// Has another number of them from now on. Who has one keeps it.
+    /// Sets the number of slots. Current holders keep theirs.
     pub(super) fn set(&self, places: usize) {
         let places = places.min(Semaphore::MAX_PERMITS);
         let mut bound = self.bound.lock();
@@ -44,17 +44,17 @@ impl Places {
         bound.places = places;
     }
 
-    /// A place, if there is a free one.
+    /// Acquires a slot if one is free.
     pub(super) fn look(&self) -> Option<Place> {
         Arc::clone(&self.free).try_acquire_owned().ok()
     }
 
-    /// A place, as soon as there is a free one.
+    /// Waits for a free slot and acquires it.
     pub(super) async fn wait(&self) -> Option<Place> {
         Arc::clone(&self.free).acquire_owned().await.ok()
     }
 
-    /// Gives a place back, or up.
+    /// Releases a slot, or removes it if the limit was lowered.
     pub(super) fn leave(&self, place: Place) {
         let mut bound = self.bound.lock();
         if bound.owed > 0 {
@@ -69,13 +69,13 @@ mod tests {
     use super::*;
 
     #[test]
-    fn places_that_are_taken_away_go_when_their_connections_do() {
+    fn removes_excess_slots_as_connections_close() {
         let places = Places::new(3);
         let taken: Vec<Place> = (0..3).filter_map(|_| places.look()).collect();
         assert!(taken.len() == 3 && places.look().is_none());
         places.set(1);
         for (left, place) in taken.into_iter().enumerate() {
-            assert!(places.look().is_none(), "{left} of three have left one place");
+            assert!(places.look().is_none(), "no slot is free after {left} of 3 connections closed");
             places.leave(place);
         }
         assert!(places.look().is_some());

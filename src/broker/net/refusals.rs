@@ -1,4 +1,4 @@
-//! A few lines for many failures: whoever tries again and again must not fill the log.
+//! Rate limiting for connection failure logs, so that a retrying client cannot flood the log.
 
 use std::collections::HashMap;
 use std::hash::{BuildHasher as _, Hash};
@@ -6,13 +6,13 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
-/// Lines in one [`WINDOW`].
+/// Maximum number of lines per [`WINDOW`].
 const LINES: u32 = 10;
 const WINDOW: Duration = Duration::from_secs(60);
-/// How long a failure that was logged is not logged again.
+/// Minimum interval between two lines for the same cause.
 const REPEAT_AFTER: Duration = Duration::from_secs(600);
 
-/// Says which failures are told, and how many were not.
+/// Decides which failures are logged and counts the suppressed ones.
 #[derive(Debug, Default)]
 pub(super) struct Refusals {
     since: Option<Instant>,
@@ -23,7 +23,7 @@ pub(super) struct Refusals {
 }
 
 impl Refusals {
-    /// Takes note of one. `Some` if it gets a line, with the number of those before it that got none.
+    /// Records a failure. If it should be logged, returns the number of failures suppressed since the last line.
     pub(super) fn note(&mut self, now: Instant) -> Option<u64> {
         if self.since.is_none_or(|since| now >= since + WINDOW) {
             (self.since, self.told) = (Some(now), 0);
@@ -36,8 +36,8 @@ impl Refusals {
         Some(std::mem::take(&mut self.untold))
     }
 
-    /// As [`Refusals::note`], but logs the same cause once in [`REPEAT_AFTER`]. A client that retries forever then neither
-    /// fills the log nor uses up the lines of other clients.
+    /// Like [`FailureLogLimiter::record`], but logs each cause once per [`REPEAT_AFTER`]. A client that retries forever
+    /// then neither fills the log nor uses up the lines of other clients.
     pub(super) fn note_once(&mut self, cause: impl Hash, now: Instant) -> Option<u64> {
         let cause = self.logged.hasher().hash_one(cause);
         self.logged.retain(|_, logged| now < *logged + REPEAT_AFTER);
@@ -66,7 +66,7 @@ mod tests {
     }
 
     #[test]
-    fn the_first_ones_are_told_and_the_others_counted_in_a_later_line() {
+    fn logs_the_first_failures_and_counts_the_suppressed_ones() {
         let (start, mut refusals) = (Instant::now(), Refusals::default());
         let told = (0..25).filter(|_| refusals.note(start).is_some()).count();
         assert_eq!(told, 10);

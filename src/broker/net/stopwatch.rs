@@ -1,5 +1,5 @@
-//! The times of a connection's requests. The clock is read for each turn, not for each request: what came together shares
-//! its times.
+//! Request timing for a connection. The clock is read once per loop iteration, not per request, so requests that arrive
+//! together share their timestamps.
 
 use std::time::Duration;
 
@@ -9,7 +9,7 @@ use tokio::time::Instant;
 use crate::runtime::metrics::Metrics;
 use crate::runtime::request_times::RequestTime;
 
-/// When a request came, and what became of it since.
+/// The timestamps of one request.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Asked {
     api: i16,
@@ -28,7 +28,7 @@ impl Asked {
         self.version
     }
 
-    /// It waits for others from now on.
+    /// Marks the start of the request's remote time.
     pub(super) fn waits(&mut self) {
         self.waits_since.get_or_insert_with(Instant::now);
     }
@@ -38,7 +38,7 @@ impl Asked {
 pub(super) struct Stopwatch {
     came: Instant,
     read: Instant,
-    /// Up to then all work was given to [`Stopwatch::work`].
+    /// Time up to which [`Stopwatch::processing_time`] has already counted.
     counted: Instant,
     answered: SmallVec<[Asked; 1]>,
 }
@@ -49,34 +49,34 @@ impl Stopwatch {
         Stopwatch { came: now, read: now, counted: now, answered: SmallVec::new() }
     }
 
-    /// Bytes came from the client.
+    /// Records that bytes were received, and returns the current time.
     pub(super) fn came(&mut self) -> Instant {
         self.came = Instant::now();
         self.read = self.came;
         self.came
     }
 
-    /// A request is begun. Its API key and version stand first in it.
+    /// Starts timing a request. The frame begins with the API key and version.
     pub(super) fn begin(&self, frame: &[u8]) -> Asked {
         let first = frame.first_chunk().map_or(-1, |first| i32::from_be_bytes(*first));
         let (api, version) = ((first >> 16) as i16, first as i16);
         Asked { api, version, came: self.came, begun: self.read, waits_since: None }
     }
 
-    /// The time that this connection's worker spent on a request that is answered now. Requests that came together share their
-    /// times: none is counted twice.
+    /// Returns the worker time spent on a request that has just completed. Time shared by requests that arrived
+    /// together is counted only once.
     pub(super) fn work(&mut self, asked: &Asked) -> Duration {
         let (from, until) = (asked.begun.max(self.counted), asked.waits_since.unwrap_or_else(Instant::now));
         self.counted = self.counted.max(until);
         until.saturating_duration_since(from)
     }
 
-    /// The answer is ready to be sent.
+    /// Records that the request's response is ready to send.
     pub(super) fn answered(&mut self, asked: Asked) {
         self.answered.push(asked);
     }
 
-    /// Sending begins: the time, if anything was answered.
+    /// Marks the start of sending. Returns the current time, or `None` if no response is ready.
     pub(super) fn sends(&mut self) -> Option<Instant> {
         if self.answered.is_empty() {
             return None;
@@ -85,7 +85,7 @@ impl Stopwatch {
         Some(self.read)
     }
 
-    /// What was answered has been sent; gives how long that took.
+    /// Records the metrics of the responses that were sent, and returns the send time.
     pub(super) fn sent(&mut self, since: Instant, metrics: &Metrics) -> Duration {
         self.read = Instant::now();
         for Asked { api, came, begun, waits_since, .. } in self.answered.drain(..) {

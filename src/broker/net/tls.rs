@@ -1,5 +1,6 @@
-//! TLS over a socket, as readiness has it: records are opened in the buffer that they were read into, and answers are sealed a
-//! piece at a time. A connection that waits holds nothing but its keys. [`kernel`] has the kernel seal them, where it can.
+//! Readiness-based TLS over a socket. Records are decrypted in place in the read buffer, and responses are encrypted
+//! one chunk at a time. A waiting connection holds only its keys. [`kernel`] offloads encryption to the kernel where
+//! that is supported.
 
 mod incoming;
 mod kernel;
@@ -23,15 +24,16 @@ use super::outbox::{Outbox, Progress, TURN};
 use super::transport::Transport;
 use logbus_credentials::tls::describe_error;
 
-/// Bytes of answers that are sealed at a time. As much may wait for a client that does not read.
+/// Number of response bytes encrypted at a time. This is also the most that is buffered for a client that does not
+/// read.
 const PIECE: usize = 64 * 1024;
-/// A client's part of a handshake: most of it are its certificates.
+/// Maximum size of the client's handshake messages, which consist mostly of its certificates.
 const HANDSHAKE: usize = 64 * 1024;
 
-/// How long a client that was refused may take to hear why.
+/// Timeout for delivering the alert to a client whose handshake failed.
 const LAST_WORD: Duration = Duration::from_secs(1);
 
-/// Buffers of a worker, which no connection needs between two turns.
+/// Per-worker scratch buffers. No connection keeps data in them across an await.
 #[derive(Default)]
 struct Scratch {
     plain: Vec<u8>,
@@ -42,7 +44,7 @@ thread_local! {
     static SCRATCH: RefCell<Scratch> = RefCell::default();
 }
 
-/// Sealed bytes on their way out.
+/// Encrypted bytes that have not been sent yet.
 #[derive(Default)]
 struct Outgoing {
     storage: Vec<u8>,
@@ -55,7 +57,7 @@ impl Outgoing {
         self.sent == self.end
     }
 
-    /// Has something write at the end, with `least` bytes of room.
+    /// Calls `write` to append to the buffer, with at least `min_space` bytes available.
     fn add<E>(&mut self, least: usize, write: impl FnOnce(&mut [u8]) -> Result<usize, E>) -> Result<(), E> {
         if self.storage.len() < self.end + least {
             self.storage.resize(self.end + least, 0);
@@ -64,7 +66,7 @@ impl Outgoing {
         Ok(())
     }
 
-    /// Writes what the socket takes.
+    /// Writes as much as the socket accepts.
     fn write(&mut self, socket: &TcpStream) -> io::Result<()> {
         while !self.is_empty() {
             match socket.try_write(&self.storage[self.sent..self.end]) {
@@ -78,7 +80,7 @@ impl Outgoing {
         Ok(())
     }
 
-    /// Keeps no more memory than what is left needs, and gives the rest back.
+    /// Moves the unsent bytes to an allocation of their own size, and returns the old buffer.
     fn settle(&mut self) -> Vec<u8> {
         let rest = self.storage[self.sent..self.end].to_vec();
         (self.sent, self.end) = (0, rest.len());
@@ -86,25 +88,26 @@ impl Outgoing {
     }
 }
 
-/// Why a handshake failed, as an operator understands it.
+/// Describes a handshake failure for the broker log.
 pub(super) fn reason_of(error: &io::Error) -> String {
     let Some(tls) = error.get_ref().and_then(|inner| inner.downcast_ref::<rustls::Error>()) else {
         return error.to_string();
     };
     match tls {
         rustls::Error::InvalidMessage(_) => {
-            "the client does not speak TLS: this listener is for security.protocol=SSL or SASL_SSL".to_owned()
+            "the client is not using TLS; this listener requires security.protocol=SSL or SASL_SSL".to_owned()
         }
         rustls::Error::NoCertificatesPresented => {
-            "the client has shown no certificate, and ssl.client.auth=required".to_owned()
+            "the client presented no certificate, but ssl.client.auth=required".to_owned()
         }
-        rustls::Error::AlertReceived(_) => format!("the client broke it off: {}", describe_error(tls)),
+        rustls::Error::AlertReceived(_) => format!("the client aborted the handshake: {}", describe_error(tls)),
         rustls::Error::InvalidCertificate(_) => {
-            format!("the client's certificate is not good: {}", describe_error(tls))
+            format!("the client certificate is invalid: {}", describe_error(tls))
         }
         rustls::Error::PeerIncompatible(_) => {
             format!(
-                "the client offers nothing that ssl.enabled.protocols and ssl.cipher.suites allow: {}",
+                "the client offered no protocol or cipher suite allowed by ssl.enabled.protocols and \
+                 ssl.cipher.suites: {}",
                 describe_error(tls)
             )
         }
@@ -112,13 +115,13 @@ pub(super) fn reason_of(error: &io::Error) -> String {
     }
 }
 
-/// Whether a handshake failed because of what the client showed of itself, or did not.
+/// Returns whether the handshake failed because the client certificate was missing or invalid.
 pub(super) fn is_about_certificate(error: &io::Error) -> bool {
     let tls = error.get_ref().and_then(|inner| inner.downcast_ref::<rustls::Error>());
     matches!(tls, Some(rustls::Error::NoCertificatesPresented | rustls::Error::InvalidCertificate(_)))
 }
 
-/// The keys of a connection, and what they have sealed.
+/// The TLS session of a connection and its encrypted output.
 struct Keys {
     session: Box<UnbufferedServerConnection>,
     outgoing: Outgoing,
@@ -126,7 +129,8 @@ struct Keys {
 }
 
 impl Keys {
-    /// Goes through records up to the next data, which `take` gets, or to their end; there it seals `plain`.
+    /// Processes records until application data is found, which is passed to `take`. If the records end first, encrypts
+    /// `plain`.
     fn advance(&mut self, records: &mut [u8], plain: &[u8], mut take: impl FnMut(&[u8])) -> io::Result<Step> {
         let mut step = Step::default();
         loop {
@@ -149,14 +153,15 @@ impl Keys {
                 Ok(ConnectionState::Closed) => (step.ended, rests) = (true, true),
                 Ok(ConnectionState::WriteTraffic(mut traffic)) => {
                     if !plain.is_empty() {
-                        // A record has some twenty bytes more than its data, and an answer to the client may go before.
+                        // A record adds about 20 bytes to its data, and a pending TLS reply to the client may precede
+                        // it.
                         let least = plain.len() + plain.len() / 256 + RECORD;
                         self.outgoing.add(least, |room| traffic.encrypt(plain, room)).map_err(io::Error::other)?;
                     }
                     rests = true;
                 }
                 Ok(ConnectionState::BlockedHandshake) => rests = true,
-                Ok(other) => return Err(io::Error::other(format!("TLS is in a state of no use here: {other:?}"))),
+                Ok(other) => return Err(io::Error::other(format!("unexpected TLS connection state: {other:?}"))),
                 Err(error) => {
                     step.used += discard;
                     self.tell_why(&mut records[step.used..]);
@@ -170,7 +175,7 @@ impl Keys {
         }
     }
 
-    /// Gets the alert that goes with an error. After that the session must see nothing more.
+    /// Queues the alert for an error. The session must not be used afterwards.
     fn tell_why(&mut self, records: &mut [u8]) {
         self.has_failed = true;
         while self.session.wants_write()
@@ -186,7 +191,7 @@ impl Opens for Keys {
     }
 }
 
-/// A connection that has its keys, or is about to get them.
+/// A TLS connection during or after its handshake.
 pub(super) struct Secured {
     socket: TcpStream,
     keys: Keys,
@@ -194,10 +199,11 @@ pub(super) struct Secured {
 }
 
 impl Secured {
-    /// Shakes hands. With `may_offload` nothing is read past the end of it, so that somebody else can have the keys then.
+    /// Performs the handshake. With `may_offload`, nothing past its end is read, so that the keys can be handed to the
+    /// kernel.
     ///
     /// # Errors
-    /// Why there is no TLS with this client: an error of the socket, or one that holds a [`rustls::Error`].
+    /// Returns a socket error, or an I/O error that wraps a [`rustls::Error`].
     pub(super) async fn accept(socket: TcpStream, config: Arc<ServerConfig>, may_offload: bool) -> io::Result<Secured> {
         let session = Box::new(UnbufferedServerConnection::new(config).map_err(io::Error::other)?);
         let keys = Keys { session, outgoing: Outgoing::default(), has_failed: false };
@@ -209,7 +215,7 @@ impl Secured {
         outcome.map(|()| connection)
     }
 
-    /// Tells the client why there is no TLS with it.
+    /// Sends the alert that reports the handshake failure to the client.
     async fn say_last(&mut self) {
         if self.flush().await.is_ok() {
             self.linger().await;
@@ -233,25 +239,25 @@ impl Secured {
             self.incoming.sealed.advance(step.used);
             self.incoming.ended |= step.ended;
             if self.incoming.sealed.len() > HANDSHAKE {
-                return Err(io::Error::other("its part of the handshake is too long"));
+                return Err(io::Error::other("the client's handshake messages are too large"));
             }
             self.flush().await?;
         }
-        // A client that gathers small packets would wait for this system's word before it sends its first request.
+        // A client that uses Nagle's algorithm would wait for a delayed ACK before sending its first request.
         let _ = rustix::net::sockopt::set_tcp_quickack(&self.socket, true);
-        // What came with the last of the handshake has no event of its own.
+        // Data that arrived with the end of the handshake triggers no further socket event.
         self.incoming.has_more = !self.incoming.sealed.is_empty();
-        // The room that was reserved for more of it goes.
+        // Free the spare capacity that was reserved for the handshake.
         self.incoming.sealed = self.incoming.sealed[..].into();
         Ok(())
     }
 
-    /// The client's own certificate, if it has shown one.
+    /// Returns the client's end-entity certificate, if it presented one.
     pub(super) fn client_certificate(&self) -> Option<&[u8]> {
         self.keys.session.peer_certificates()?.first().map(AsRef::as_ref)
     }
 
-    /// Writes everything that is sealed.
+    /// Writes all encrypted output.
     async fn flush(&mut self) -> io::Result<()> {
         loop {
             let outgoing = &mut self.keys.outgoing;
@@ -264,7 +270,8 @@ impl Secured {
         }
     }
 
-    /// Waits until the client has gone. To close with something unread would take from it what it was told last.
+    /// Waits for the client to close the connection. Closing with unread data would reset the connection and could
+    /// discard the alert.
     async fn linger(&self) {
         if rustix::net::shutdown(&self.socket, rustix::net::Shutdown::Write).is_err() {
             return;
@@ -279,10 +286,10 @@ impl Secured {
         }
     }
 
-    /// Seals a piece of an answer.
+    /// Encrypts one chunk of a response.
     fn seal(&mut self, plain: &[u8]) -> io::Result<()> {
         loop {
-            // The session may be in the middle of a message, and must see again what it has of that.
+            // The session may be in the middle of a message, and must be given the buffered part again.
             let Incoming { sealed, opened, ended, .. } = &mut self.incoming;
             let step = self.keys.advance(sealed, plain, |data| opened.put_slice(data))?;
             sealed.advance(step.used);
@@ -294,7 +301,7 @@ impl Secured {
     }
 }
 
-/// Bytes up to the end of the record that has begun to come.
+/// Returns the number of bytes needed to complete the partly received record.
 fn missing(sealed: &[u8]) -> usize {
     match sealed {
         [_, _, _, high, low, rest @ ..] => {
@@ -304,7 +311,7 @@ fn missing(sealed: &[u8]) -> usize {
     }
 }
 
-/// TLS that this process seals.
+/// A TLS stream that is encrypted in user space.
 pub(super) struct TlsStream(Secured);
 
 impl TlsStream {
@@ -368,7 +375,7 @@ impl Transport for TlsStream {
 }
 
 impl Drop for TlsStream {
-    /// Tells the client that nothing more comes, or what was wrong, if the socket takes that at once.
+    /// Sends `close_notify` or the pending alert, if the socket accepts it without blocking.
     fn drop(&mut self) {
         let Secured { socket, keys, incoming } = &mut self.0;
         if keys.outgoing.is_empty()

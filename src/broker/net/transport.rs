@@ -1,4 +1,4 @@
-//! What a connection's bytes go through: the socket as it is, or [`super::tls`] over it.
+//! The transport under a connection: a plain socket or [`super::tls`].
 
 use std::future::Future;
 use std::io;
@@ -9,21 +9,21 @@ use tokio::net::TcpStream;
 
 use super::outbox::{Outbox, Progress};
 
-/// The way to a client and back. A connection is built for each kind of it, so that the plain one pays nothing for the other.
+/// A byte stream to a client. Connections are generic over it, so plaintext connections pay nothing for TLS.
 pub(super) trait Transport: Send + Sync + 'static {
-    /// Resolves when [`Transport::receive`] is worth a try.
+    /// Resolves when [`Transport::receive`] may succeed.
     fn readable(&self) -> impl Future<Output = io::Result<()>> + Send;
 
-    /// Resolves when the socket takes more.
+    /// Resolves when the socket is writable.
     fn writable(&self) -> impl Future<Output = io::Result<()>> + Send;
 
-    /// Takes what has come and fits; none where the client has ended the connection.
+    /// Receives as much data as fits into `buf`. Returns 0 if the client has closed the connection.
     fn receive(&mut self, room: impl BufMut) -> io::Result<usize>;
 
-    /// Sends until the socket is full, everything is out, or the turn is over.
+    /// Sends until the socket is full, the outbox is empty, or the write quantum is used up.
     fn send(&mut self, outbox: &mut Outbox) -> io::Result<Progress>;
 
-    /// Whether it has bytes that the outbox does not know of, and that the socket did not take.
+    /// Returns whether the transport holds bytes that have left the outbox but have not been written to the socket.
     fn holds_back(&self) -> bool;
 }
 
@@ -52,8 +52,9 @@ impl Transport for TcpStream {
     }
 }
 
-/// Reads what fits. A read that leaves room has emptied the socket: the reactor is told so at once, which saves the
-/// read that would only learn it. What arrives meanwhile is a newer event, and that one is kept.
+/// Reads as much as fits into `buf`. A short read means that the socket is drained, so readiness is cleared
+/// immediately, which saves a read that would return `WouldBlock`. Data that arrives in the meantime raises a newer
+/// event, which is not lost.
 pub(super) fn read_some(stream: &TcpStream, mut room: impl BufMut) -> io::Result<usize> {
     let mut got = None;
     let outcome = stream.try_io(Interest::READABLE, || {

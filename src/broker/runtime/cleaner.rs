@@ -1,10 +1,9 @@
-//! The threads that compact logs (`cleanup.policy=compact`): each takes the log with the largest new part, in turn. What is
-//! done to a log stands in the log room; here is whose turn it is, and at which pace.
+//! The log cleaner: threads that compact logs with `cleanup.policy=compact`. Each thread picks the log with the highest
+//! dirty ratio. This module does the scheduling and throttling; the log crate does the compaction.
 //!
-//! The whole way: `runtime/cleaner` takes the log whose turn it is (`turn`) → `log/compaction` learns where each key of
-//! the new part stands last, writes what stays of the segments beside them, without the log's lock, and has the new
-//! files take the old ones' names under it. A log that was cut, trimmed or moved meanwhile is left as it is, and gets
-//! another turn.
+//! `selection` picks a log. `log/compaction` then maps each key in the dirty section to its latest offset, writes the
+//! retained records to new segment files without holding the log's lock, and swaps the files in under the lock. A log
+//! that was truncated, trimmed or moved in the meantime is left unchanged and is cleaned later.
 
 mod pace;
 mod pass;
@@ -25,25 +24,25 @@ use super::partition::Partition;
 use super::pending_maintenance::PartitionKey;
 use logbus_model::TopicPartition;
 
-/// What the cleaner's threads share.
+/// State shared by the cleaner threads.
 #[derive(Debug, Default)]
 pub struct Cleaner {
     pace: Pace,
-    /// Partitions that a thread is at.
+    /// Partitions that are being cleaned.
     taken: Mutex<HashSet<PartitionKey>>,
-    /// Partitions that cannot be compacted as they are.
+    /// Partitions marked as uncleanable.
     set_aside: Mutex<BTreeMap<TopicPartition, PartitionKey>>,
     work: CleanerWork,
 }
 
-/// What the cleaner has done since the broker started.
+/// Cleaner statistics since the broker started.
 #[derive(Debug, Default)]
 pub struct CleanerWork {
-    /// Compactions, by the time they took.
+    /// Durations of the compactions.
     pub runs: Durations,
-    /// Bytes of the segments that were compacted.
+    /// Size of the compacted segments before compaction, in bytes.
     pub bytes_before: AtomicU64,
-    /// Bytes that were left of them.
+    /// Size of those segments after compaction, in bytes.
     pub bytes_after: AtomicU64,
 }
 
@@ -56,17 +55,17 @@ impl CleanerWork {
 }
 
 impl Cleaner {
-    /// Whether a partition cannot be compacted, because of damage in its log.
+    /// Returns whether the partition is uncleanable because its log is corrupt.
     pub fn is_set_aside(&self, partition: &Partition) -> bool {
         self.set_aside.lock().get(partition.name()).is_some_and(|key| *key == partition.key())
     }
 
-    /// What was done since the broker started.
+    /// Returns the statistics since the broker started.
     pub const fn work(&self) -> &CleanerWork {
         &self.work
     }
 
-    /// Ends the threads, between two pieces of what they read and write.
+    /// Stops the threads after their current read or write.
     pub fn stop(&self) {
         self.pace.stop();
     }

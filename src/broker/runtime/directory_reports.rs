@@ -1,5 +1,5 @@
-//! Telling the controller which directory a replica lies in, where it does not know or knows another (KIP-858): when the
-//! directory fails, the controller must know what was in it.
+//! Reports the log directory of each replica to the controller when the controller's assignment is missing or different
+//! (KIP-858). The controller needs this to know which replicas a failed directory held.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -17,12 +17,12 @@ use logbus_wire::messages::assign_replicas_to_dirs::{
     AssignReplicasToDirsRequestTopicData,
 };
 
-/// Replicas in one request (`AssignmentsManager.MAX_ASSIGNMENTS_PER_REQUEST`).
+/// Maximum number of replicas per request (`AssignmentsManager.MAX_ASSIGNMENTS_PER_REQUEST`).
 const MOST: usize = 2_250;
-/// Pause after a request that the controller did not take.
+/// Backoff after a failed request.
 const PAUSE: Duration = Duration::from_millis(500);
 
-/// What the controller is still to be told.
+/// Directory assignments that have not been sent to the controller yet.
 #[derive(Debug, Default)]
 pub struct DirectoryReports {
     waiting: Mutex<BTreeMap<ReplicaKey, Uuid>>,
@@ -30,13 +30,13 @@ pub struct DirectoryReports {
 }
 
 impl DirectoryReports {
-    /// A replica lies in a directory.
+    /// Queues the assignment of a replica to a directory.
     pub fn submit(&self, replica: ReplicaKey, directory: Uuid) {
         self.waiting.lock().insert(replica, directory);
         self.wake.notify_one();
     }
 
-    /// A replica is no more.
+    /// Drops the pending assignment of a removed replica.
     pub fn forget(&self, replica: ReplicaKey) {
         self.waiting.lock().remove(&replica);
     }
@@ -45,7 +45,7 @@ impl DirectoryReports {
         self.waiting.lock().iter().take(MOST).map(|(replica, directory)| (*replica, *directory)).collect()
     }
 
-    /// What was told and has not changed since need not be told again.
+    /// Removes the assignments that were sent, unless they have changed since.
     fn told(&self, news: &[(ReplicaKey, Uuid)]) {
         let mut waiting = self.waiting.lock();
         for (replica, directory) in news {
@@ -56,7 +56,7 @@ impl DirectoryReports {
     }
 }
 
-/// Carries the news to the controller. Ends only with the task.
+/// Sends pending assignments to the controller until the task is cancelled.
 pub async fn run(news: Arc<DirectoryReports>, me: BrokerId, metadata: Arc<MetadataCache>, controller: ControllerLink) {
     loop {
         let batch = news.next();
@@ -70,10 +70,11 @@ pub async fn run(news: Arc<DirectoryReports>, me: BrokerId, metadata: Arc<Metada
             None => Err(ErrorCode::BrokerIdNotRegistered.into()),
         };
         match asked {
-            // A refusal of one partition says that it went elsewhere meanwhile: the metadata tells of that.
+            // A partition-level error means that the partition was reassigned in the meantime, which the metadata will
+            // show.
             Ok(_) => news.told(&batch),
             Err(refusal) => {
-                tracing::debug!("the directories of replicas were not told: {}", refusal.text());
+                tracing::debug!("AssignReplicasToDirs request failed: {}", refusal.text());
                 tokio::time::sleep(PAUSE).await;
             }
         }
@@ -110,7 +111,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn news_is_told_once_and_a_move_meanwhile_is_told_again() {
+    fn resends_only_assignments_that_changed() {
         let news = DirectoryReports::default();
         news.submit((Uuid(1000), 0), Uuid(7));
         news.submit((Uuid(1000), 1), Uuid(7));

@@ -1,4 +1,4 @@
-//! Retention by how full a disk is.
+//! Retention based on disk usage.
 
 use std::path::Path;
 
@@ -8,8 +8,8 @@ use super::broker::Broker;
 use super::log_dirs::LogDir;
 use logbus_config::BrokerConfig;
 
-/// `log.retention.disk.usage.percent`: while a disk is fuller than that, its oldest closed segment goes, of whatever
-/// partition.
+/// Enforces `log.retention.disk.usage.percent`. While a disk is above the limit, deletes its oldest closed segment
+/// across all partitions.
 pub(super) fn relieve_disks(broker: &Broker, config: &BrokerConfig) {
     let limit = config.log_retention_disk_usage_percent();
     if limit >= 100 {
@@ -18,7 +18,7 @@ pub(super) fn relieve_disks(broker: &Broker, config: &BrokerConfig) {
     for dir in broker.replicas.dirs().iter().filter(|dir| !dir.is_offline()) {
         while let Some(used) = used_percent(dir.path()).filter(|used| *used > limit) {
             if !delete_oldest_in(broker, dir, used, limit) {
-                warn!(dir = %dir.path().display(), used, limit, "disk is over log.retention.disk.usage.percent, and no closed segment is left to delete");
+                warn!(dir = %dir.path().display(), used, limit, "disk usage exceeds log.retention.disk.usage.percent, but no closed segment is left to delete");
                 break;
             }
         }
@@ -44,7 +44,7 @@ fn delete_oldest_in(broker: &Broker, dir: &LogDir, used: i32, limit: i32) -> boo
     };
     match deleted {
         Ok(Some(segment)) => {
-            info!(partition = %partition.name(), base_offset = %segment.segment.base, bytes = segment.segment.size, used, limit, "segment deleted: disk usage is over log.retention.disk.usage.percent");
+            info!(partition = %partition.name(), base_offset = %segment.segment.base, bytes = segment.segment.size, used, limit, "deleted segment because disk usage exceeds log.retention.disk.usage.percent");
             true
         }
         Ok(None) => false,
@@ -56,7 +56,7 @@ fn delete_oldest_in(broker: &Broker, dir: &LogDir, used: i32, limit: i32) -> boo
     }
 }
 
-/// How full the file system of `path` is, as `df` counts it.
+/// Returns the usage of the file system that contains `path`, as `df` calculates it.
 fn used_percent(path: &Path) -> Option<i32> {
     let stat = rustix::fs::statvfs(path).ok()?;
     let used = stat.f_blocks.saturating_sub(stat.f_bfree);

@@ -1,15 +1,15 @@
-//! How long things take: a histogram that many threads write without a lock, and what is read from it.
+//! A lock-free latency histogram and its snapshots.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-/// Buckets of each doubling: a quantile is off by a quarter at most.
+/// Buckets per doubling. This bounds the error of a quantile to 25%.
 const STEPS: usize = 4;
-/// Doublings above the first four microseconds. What takes longer than a minute is in the last bucket.
+/// Number of doublings above the first four microseconds. Durations over a minute go into the last bucket.
 const DOUBLINGS: usize = 24;
 const BUCKETS: usize = STEPS + STEPS * DOUBLINGS;
 
-/// A histogram of durations, by microseconds.
+/// A histogram of durations with microsecond resolution.
 #[derive(Debug)]
 pub struct Durations {
     counts: [AtomicU64; BUCKETS],
@@ -23,7 +23,7 @@ impl Default for Durations {
 }
 
 impl Durations {
-    /// Counts one.
+    /// Records a duration.
     pub fn add(&self, duration: Duration) {
         let micros = u64::try_from(duration.as_micros()).unwrap_or(u64::MAX >> 16);
         self.counts[bucket_of(micros)].fetch_add(1, Ordering::Relaxed);
@@ -40,7 +40,7 @@ fn bucket_of(micros: u64) -> usize {
     (STEPS + doubling * STEPS + step).min(BUCKETS - 1)
 }
 
-/// The first microsecond above a bucket.
+/// Returns the exclusive upper bound of a bucket, in microseconds.
 const fn end_of(bucket: usize) -> u64 {
     match bucket.checked_sub(STEPS) {
         None => bucket as u64 + 1,
@@ -48,7 +48,7 @@ const fn end_of(bucket: usize) -> u64 {
     }
 }
 
-/// What was read of one or more histograms.
+/// A snapshot of one or more histograms.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Spread {
     counts: [u64; BUCKETS],
@@ -62,7 +62,7 @@ impl Default for Spread {
 }
 
 impl Spread {
-    /// Adds what a histogram has now.
+    /// Adds the current counts of a histogram.
     pub fn read(&mut self, durations: &Durations) {
         for (sum, count) in self.counts.iter_mut().zip(&durations.counts) {
             *sum += count.load(Ordering::Relaxed);
@@ -70,22 +70,22 @@ impl Spread {
         self.micros += durations.micros.load(Ordering::Relaxed);
     }
 
-    /// Adds as many durations of zero as there are missing up to `count`.
+    /// Pads the snapshot with zero durations until it has `count` samples.
     pub(super) fn fill_up(&mut self, count: u64) {
         self.counts[0] += count.saturating_sub(self.count());
     }
 
-    /// How many there are.
+    /// Returns the number of samples.
     pub fn count(&self) -> u64 {
         self.counts.iter().sum()
     }
 
-    /// Their sum.
+    /// Returns the sum of the samples.
     pub const fn sum(&self) -> Duration {
         Duration::from_micros(self.micros)
     }
 
-    /// What came after an earlier reading.
+    /// Returns the samples recorded since an earlier snapshot.
     #[must_use]
     pub fn since(&self, earlier: &Spread) -> Spread {
         let mut rest = self.clone();
@@ -96,7 +96,7 @@ impl Spread {
         rest
     }
 
-    /// A duration that the share `quantile` of them does not pass; `None` when there are none.
+    /// Returns an upper bound for the given quantile, or `None` if there are no samples.
     pub fn quantile(&self, quantile: f64) -> Option<Duration> {
         let rank = ((self.count() as f64 * quantile).ceil() as u64).max(1);
         let mut seen = 0;
@@ -107,7 +107,7 @@ impl Spread {
         found.map(|bucket| Duration::from_micros(end_of(bucket) - 1))
     }
 
-    /// How many took at most as long as each power of two of microseconds, from 64 µs to 33 s, with the limits.
+    /// Returns cumulative counts for each power of two of microseconds from 64 µs to 33 s, as `(limit, count)`.
     pub fn by_limit(&self) -> impl Iterator<Item = (Duration, u64)> {
         (6..=25).map(|doublings| {
             let limit = 1 << doublings;
@@ -129,7 +129,7 @@ mod tests {
     }
 
     #[test]
-    fn every_duration_is_below_the_end_of_its_bucket_and_near_it() {
+    fn bucket_bound_is_within_a_quarter_of_the_duration() {
         for micros in (0..100_000).chain([1 << 20, (1 << 24) - 1]) {
             let end = end_of(bucket_of(micros));
             assert!(micros < end && end <= micros + 1 + micros / 4, "{micros} {end}");
@@ -138,7 +138,7 @@ mod tests {
     }
 
     #[test]
-    fn quantiles_are_those_of_what_came_since() {
+    fn computes_quantiles_since_an_earlier_snapshot() {
         let (earlier, now) =
             (spread(vec![5_000_000; 1000]), spread([vec![5_000_000; 1000], (1..=1000).collect()].concat()));
         let new = now.since(&earlier);
@@ -151,7 +151,7 @@ mod tests {
     }
 
     #[test]
-    fn limits_count_all_that_did_not_take_longer() {
+    fn counts_by_limit_are_cumulative() {
         let found: Vec<_> = spread([10, 63, 64, 200, 90_000_000]).by_limit().collect();
         assert_eq!(
             found[..3].iter().map(|(limit, n)| (limit.as_micros(), *n)).collect::<Vec<_>>(),

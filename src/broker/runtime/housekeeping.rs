@@ -1,5 +1,5 @@
-//! Maintenance of the logs: retention, flushing, checkpoints, and disks that fill up. One plain thread, because every step
-//! may wait for a disk.
+//! Background log maintenance: retention, flushing, checkpoints and full disks. It runs on a dedicated thread, because
+//! every step may block on disk I/O.
 
 use std::collections::{HashMap, HashSet};
 use std::path::Path;
@@ -21,19 +21,19 @@ use logbus_log::files::{Space, keep_reserve, spend_reserve, write_clean_shutdown
 use logbus_log::{Log, LogError};
 use logbus_model::{Offset, TimestampMs};
 
-/// How often the thread looks whether a task is due.
+/// Interval for checking whether a task is due.
 const TICK: Duration = Duration::from_millis(500);
-/// How often logs that nobody uses give back their files and indexes.
+/// Interval for releasing the files and indexes of idle logs.
 const RELEASE_IDLE_EVERY: Duration = Duration::from_secs(60);
-/// How often disks are asked how full they are, while the bound is on, at the least.
+/// Maximum interval between disk usage checks while the limit is enabled.
 const DISK_CHECK_EVERY: Duration = Duration::from_secs(10);
-/// How often a replica that has no room for records hands over, at most: who takes over may have none either.
+/// Minimum interval between leadership handovers of a replica on a full disk. The new leader's disk may be full too.
 const HAND_OVER_EVERY: Duration = Duration::from_secs(30);
-/// Logs that are synced for one checkpoint of recovery points. Each takes three syncs: all of 10,000 would keep the disk and this
-/// thread busy for most of the time, for nothing but a shorter scan after a crash of the system.
+/// Maximum number of logs synced per recovery point checkpoint. Each takes three syncs. Syncing 10,000 logs would keep
+/// the disk and this thread busy most of the time, only to shorten recovery after a system crash.
 const SYNCED_A_ROUND: usize = 500;
 
-/// A task's clock: due at once, then after each period.
+/// The schedule of a periodic task.
 struct Every {
     period: Duration,
     next: Instant,
@@ -62,11 +62,11 @@ fn every_ms(period: i64) -> Duration {
     Duration::from_millis(u64::try_from(period).unwrap_or(u64::MAX >> 20))
 }
 
-/// Partitions that are not at rest, each with where its log ended at the last look for rest.
+/// Active partitions, each with its log end offset at the last idle check.
 type Stirred = HashMap<PartitionKey, (Arc<Partition>, Option<Offset>)>;
 
-/// Maintains the logs until the broker stops. Logs that nobody asked for are opened meanwhile, on all cores; those that were
-/// broken are followed from there on, by tasks of `runtime`.
+/// Maintains the logs until the broker shuts down. Meanwhile, recovery threads open the logs that no request has opened
+/// yet. Tasks on `runtime` take over the logs that turn out to be corrupt.
 pub fn run(broker: &Broker, runtime: &Handle) {
     std::thread::scope(|scope| {
         let mut housekeeper = Housekeeper::new(broker);
@@ -87,7 +87,7 @@ pub fn run(broker: &Broker, runtime: &Handle) {
     });
 }
 
-/// As many threads as there are cores, unless somebody chose how many each directory gets.
+/// Returns the number of cores, unless `num.recovery.threads.per.data.dir` is set.
 fn recovery_threads(broker: &Broker) -> usize {
     let chosen = broker.config.chosen("num.recovery.threads.per.data.dir");
     match chosen {
@@ -110,7 +110,7 @@ struct Housekeeper<'a> {
     disks: Every,
     room: Every,
     rest: Every,
-    /// Replicas that handed over for lack of room, and when.
+    /// Time of each replica's last leadership handover because of a full disk.
     handed_over: HashMap<PartitionKey, Instant>,
 }
 
@@ -118,7 +118,7 @@ impl<'a> Housekeeper<'a> {
     fn new(broker: &'a Broker) -> Housekeeper<'a> {
         let config = &broker.config;
         let initial = Duration::from_millis(u64::try_from(config.log_initial_task_delay_ms()).unwrap_or(30_000));
-        // A broker that looks at retention more often than that looks at its disks as often.
+        // Check disk usage at least as often as retention.
         let disk_check = DISK_CHECK_EVERY.min(every_ms(config.log_retention_check_interval_ms()));
         Housekeeper {
             broker,
@@ -138,12 +138,12 @@ impl<'a> Housekeeper<'a> {
         }
     }
 
-    /// When to come again, unless a log wants a mark before.
+    /// Returns the time of the next round. A log that needs a written-offset checkpoint wakes the thread earlier.
     const fn next_look(&self) -> Instant {
         self.next_look
     }
 
-    /// Does what is due.
+    /// Runs the tasks that are due.
     fn round(&mut self, now: TimestampMs) {
         self.take_due();
         if Instant::now() < self.next_look {
@@ -193,8 +193,9 @@ impl<'a> Housekeeper<'a> {
         broker.replicas.remove_deleted_dirs(now);
     }
 
-    /// Takes in the partitions that left their rest, and marks the logs that want it. The pause between two runs of
-    /// marks grows with the file to be written, so that many busy logs do not make it a load.
+    /// Starts tracking the partitions that became active, and checkpoints the written offset of the logs that requested
+    /// it. The delay between two such checkpoints grows with the time that one takes, which bounds the cost with many
+    /// busy logs.
     fn take_due(&mut self) {
         let replicas = &self.broker.replicas;
         let due = replicas.maintenance().take();
@@ -221,7 +222,7 @@ impl<'a> Housekeeper<'a> {
         self.next_marks = Instant::now() + 10 * began.elapsed();
     }
 
-    /// Looks how much room the disks have. Where there is none, what may be deleted goes at once.
+    /// Checks the free space of each disk. On a full disk, deletes everything that is eligible immediately.
     fn look_for_room(&mut self, now: TimestampMs) {
         let broker = self.broker;
         let mut is_one_full = false;
@@ -232,13 +233,14 @@ impl<'a> Housekeeper<'a> {
                 is_one_full = true;
             } else {
                 if dir.room().is_full() {
-                    // Entries that could not be lowered on the full disk must be before appends resume.
+                    // Checkpoint entries that could not be lowered on the full disk must be written before appends
+                    // resume.
                     broker.replicas.write_lowered(dir);
                 }
                 dir.room().came_back(dir.path());
             }
         }
-        // After that look: what is given away now is not for records.
+        // This must follow the check above, so that space released from the reserve is not used for records.
         tend_reserve(&broker.config.metadata_log_dir());
         if !is_one_full {
             return;
@@ -257,7 +259,7 @@ impl<'a> Housekeeper<'a> {
         broker.replicas.remove_deleted_dirs(TimestampMs(i64::MAX));
     }
 
-    /// Moves the recovery points of the logs whose turn it is.
+    /// Advances the recovery points of the logs that have been unsynced the longest.
     fn sync_in_turn(&self, now: TimestampMs) {
         let serving = self.stirred.values().map(|(partition, _)| partition).filter(|partition| !partition.is_offline());
         let unsynced =
@@ -273,14 +275,14 @@ impl<'a> Housekeeper<'a> {
         }
     }
 
-    /// Brings the lines of the partitions that moved up to date.
+    /// Updates the checkpoint entries of all active partitions.
     fn note_all(&self) {
         for (partition, _) in self.stirred.values() {
             note(&self.broker.replicas, partition);
         }
     }
 
-    /// Lets go of partitions that have come to rest, once their lines are as they will stay.
+    /// Stops tracking partitions that have become idle, once their checkpoint entries are final.
     fn let_rest(&mut self) {
         let broker = self.broker;
         self.stirred.retain(|_, (partition, seen)| {
@@ -289,7 +291,7 @@ impl<'a> Housekeeper<'a> {
             }
             match partition.rest(*seen) {
                 Ok(end) => {
-                    // After it came to rest: what moves from there on tells of itself again.
+                    // Update the entries after the partition became idle. Any later change reports it as active again.
                     note(&broker.replicas, partition);
                     *seen = end;
                     end.is_some()
@@ -303,14 +305,13 @@ impl<'a> Housekeeper<'a> {
     }
 }
 
-/// A round's worth of those that wait, each since its time.
+/// Returns the [`MAX_SYNCS_PER_ROUND`] entries that have waited longest.
 fn longest_waiting<T>(mut waiting: Vec<(TimestampMs, T)>) -> impl Iterator<Item = T> {
     waiting.sort_unstable_by_key(|(since, _)| *since);
     waiting.into_iter().take(SYNCED_A_ROUND).map(|(_, one)| one)
 }
 
-/// Runs a task over every partition whose log is open; a fault takes that partition's directory out of service, no
-/// other.
+/// Runs a task on every partition with an open log. An I/O error takes only that partition's directory offline.
 fn each(broker: &Broker, task: impl Fn(&Arc<Partition>) -> Result<(), LogError>) {
     for partition in broker.replicas.all() {
         attempt(broker, &partition, &task);
@@ -326,31 +327,31 @@ fn attempt(broker: &Broker, partition: &Arc<Partition>, task: &impl Fn(&Arc<Part
     }
 }
 
-/// Keeps room for the metadata log, and gives it away when there is no other.
+/// Maintains the disk space reserved for the metadata log, and releases it when the disk is full.
 fn tend_reserve(dir: &Path) {
     let Ok(space) = Space::of(dir) else { return };
     if space.is_full(false) {
         spend_reserve(dir);
     } else if let Err(fault) = keep_reserve(dir, space) {
-        warn!(error = %fault, "no room can be kept for the metadata log");
+        warn!(error = %fault, "cannot reserve disk space for the metadata log");
     }
 }
 
-/// Takes a fault that maintenance met.
+/// Handles an error from a maintenance task.
 pub(super) fn failed(replicas: &Replicas, partition: &Partition, fault: &LogError) {
     if fault.is_full() {
-        // It is done once there is room.
+        // The task is retried when there is free space.
         if let Some(dir) = replicas.dirs().at(&partition.log_dir()) {
             dir.room().ran_out(dir.path());
         }
         return;
     }
     if matches!(fault, LogError::Corrupt { .. }) {
-        // Damage in one log says nothing of the disk; readers of the range are refused.
-        error!(partition = %partition.name(), error = %fault, "damage in the log");
+        // A corrupt log does not imply a failed disk. Reads of the corrupt range return an error.
+        error!(partition = %partition.name(), error = %fault, "the log is corrupt");
         return;
     }
-    // One that was deleted meanwhile may miss its files; that is no fault of the disk.
+    // A partition that was deleted in the meantime may be missing its files. That is not a disk failure.
     if !partition.is_offline() {
         partition.fault(fault);
         replicas.partition_failed(partition);
@@ -363,17 +364,18 @@ fn flush_if_due(partition: &Arc<Partition>, now: TimestampMs) -> Result<(), LogE
 
 fn retain(partition: &Partition, now: TimestampMs) -> Result<(), LogError> {
     for segment in partition.retain(now)? {
-        info!(partition = %partition.name(), base_offset = %segment.segment.base, bytes = segment.segment.size, reason = segment.reason.describe(), "segment deleted");
+        info!(partition = %partition.name(), base_offset = %segment.segment.base, bytes = segment.segment.size, reason = segment.reason.describe(), "deleted segment");
     }
     Ok(())
 }
 
-/// Puts where a partition stands into its directory's checkpoints.
+/// Copies a partition's offsets into the checkpoints of its log directory.
 pub(super) fn note(replicas: &Replicas, partition: &Partition) {
     if partition.is_unopened() {
         return;
     }
-    // Moves and deletions end under this lock, so the entries go where the log is, and never to a later topic of its name.
+    // Moves and deletions complete under this lock, so the entries go to the directory that holds the log, and never to
+    // a later topic with the same name.
     let mut inner = partition.lock();
     if partition.is_offline() {
         return;
@@ -389,21 +391,22 @@ pub(super) fn note(replicas: &Replicas, partition: &Partition) {
     checkpoints.compacted_up_to(partition.name(), cut);
 }
 
-/// Writes a checkpoint file of every directory, where a line of it changed.
+/// Writes one checkpoint file in every directory where its entries have changed.
 fn write_checkpoints(replicas: &Replicas, write: impl Fn(&mut OffsetCheckpoints, &Path) -> Result<(), LogError>) {
     for dir in replicas.dirs().iter().filter(|dir| !dir.is_offline()) {
         let written = write(&mut dir.checkpoints().lock(), dir.path());
         if let Err(fault) = written {
             if !fault.is_full() {
-                error!(error = %fault, "cannot write a checkpoint");
+                error!(error = %fault, "cannot write a checkpoint file");
             }
             replicas.judge_fault(dir, &fault);
         }
     }
 }
 
-/// Closes every log in order and marks the directories clean: the next start scans nothing. A directory with logs that
-/// nobody has looked at since the last stop in disorder is left to the next start, so that a stop does not wait for that.
+/// Closes all logs and writes the clean shutdown markers, so that the next start skips recovery. A directory gets no
+/// marker if some of its logs have not been recovered since the last unclean shutdown. Shutdown does not wait for their
+/// recovery.
 pub fn close(broker: &Broker) {
     if broker.replicas.dirs().iter().any(|dir| dir.room().is_full()) {
         spend_reserve(&broker.config.metadata_log_dir());
@@ -412,13 +415,13 @@ pub fn close(broker: &Broker) {
     close_logs(&broker.mover, epoch);
 }
 
-/// Closes all logs and their copies, and marks the directories clean for the broker epoch `epoch`.
+/// Closes all logs and future logs, and writes the clean shutdown markers with broker epoch `epoch`.
 pub(super) fn close_logs(mover: &Mover, epoch: i64) {
     let (replicas, now) = (&*mover.replicas, TimestampMs::now());
     let mut unsound = HashSet::new();
     for partition in replicas.all() {
-        // What was closed in order before, and not touched since, is so still. What could not be opened is to be looked at
-        // again.
+        // An unopened log that was closed cleanly is still clean. A log that failed to open must be recovered at the
+        // next start.
         if partition.is_broken() || partition.unopened().is_some_and(|unopened| !unopened.spec.clean_shutdown) {
             unsound.insert(partition.log_dir());
         }
@@ -439,22 +442,23 @@ pub(super) fn close_logs(mover: &Mover, epoch: i64) {
     write_checkpoints(replicas, OffsetCheckpoints::write_compacted);
     for dir in replicas.dirs().iter().filter(|dir| !dir.is_offline()) {
         if unsound.contains(dir.path()) {
-            info!(dir = %dir.path().display(), "some logs were not checked yet; the next start goes on with that");
+            info!(dir = %dir.path().display(), "not writing the clean shutdown marker: some logs have not been recovered yet; recovery continues at \
+                 the next start");
             continue;
         }
         if let Err(fault) = write_clean_shutdown(dir.path(), epoch) {
-            error!(error = %fault, "the directory is not marked clean; the next start will check its logs");
+            error!(error = %fault, "cannot write the clean shutdown marker; the next start will recover the logs in this directory");
         }
     }
 }
 
-/// Closes the copies that are on their way to another directory: the next start goes on with them.
+/// Closes the future logs. Their moves resume at the next start.
 fn close_copies(mover: &Mover, now: TimestampMs) {
     let replicas = &mover.replicas;
     for future in replicas.futures().all() {
         let Some(dir) = replicas.dirs().at(future.log_dir()).filter(|dir| !dir.is_offline()) else { continue };
         if let Err(fault) = mover.close(&future, now) {
-            error!(partition = %future.partition().name(), error = %fault, "cannot close the copy of a log");
+            error!(partition = %future.partition().name(), error = %fault, "cannot close the future log");
             replicas.judge_fault(dir, &fault);
         }
     }
@@ -465,7 +469,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn logs_that_are_written_all_the_time_are_synced_in_turn_and_none_is_left_out() {
+    fn syncs_all_busy_logs_in_rotation() {
         let mut synced = vec![TimestampMs(0); 3 * SYNCED_A_ROUND];
         for round in 1..=3 {
             let turn: Vec<usize> = longest_waiting(synced.iter().copied().zip(0..).collect()).collect();

@@ -1,4 +1,4 @@
-//! The directories that hold logs (`log.dirs`): each locked, identified, and able to fail alone.
+//! The log directories (`log.dirs`). Each is locked, has its own id, and can fail independently.
 
 mod tiered;
 
@@ -19,55 +19,55 @@ use logbus_log::files::{DirKind, DirLock, MetaProperties, make_room_to_start, ta
 use logbus_log::{FoundLog, LogError, RecoverySpec, scan_log_dir};
 use logbus_model::{BrokerId, Offset, TopicPartition, Uuid};
 
-/// Why the broker cannot use its directories.
+/// An error that prevents the broker from using its log directories.
 #[derive(Debug, thiserror::Error)]
 pub enum LogDirError {
-    /// No directory is left.
+    /// No log directory could be opened.
     #[error("no log directory is usable; see the errors above and fix permissions or `log.dirs`")]
     NoneLeft,
     /// The directories belong to different clusters or nodes.
-    #[error("{}: {what} is {found}, but {expected} elsewhere; point `log.dirs` at this node's own directories", .path.display())]
+    #[error("{}: {what} is {found}, but expected {expected}; point `log.dirs` at this node's own directories", .path.display())]
     Mismatch {
         /// The directory.
         path: PathBuf,
         /// `cluster.id` or `node.id`.
         what: &'static str,
-        /// What stands in its meta.properties.
+        /// The value in its `meta.properties`.
         found: String,
-        /// What should.
+        /// The expected value.
         expected: String,
     },
-    /// Another process serves it.
+    /// Another process holds the directory's lock.
     #[error("{} is locked by another broker; stop it first, or give this one its own `log.dirs`", .0.display())]
     InUse(PathBuf),
-    /// It has no meta.properties.
+    /// The directory has no `meta.properties`.
     #[error("{} is not formatted; run `logbus storage format`", .0.display())]
     NotFormatted(PathBuf),
-    /// A fault on the directory that must not fail: the metadata log's.
+    /// An I/O error in the metadata log directory, which is fatal.
     #[error(transparent)]
     Log(#[from] LogError),
 }
 
-/// Whether the disk of a directory has room for records.
+/// Tracks whether the disk of a log directory is full.
 #[derive(Debug, Default)]
 pub struct Room {
     is_full: AtomicBool,
-    /// When that was last told of, and whether it was this time.
+    /// Time of the last "disk is full" warning, and whether it was logged for the current occurrence.
     told: Mutex<(Option<Instant>, bool)>,
-    /// Partitions whose records did not fit, and which another replica may have room for.
+    /// Partitions whose appends were rejected. Another replica may have free space for them.
     turned_away: Mutex<HashSet<PartitionKey>>,
 }
 
 impl Room {
-    /// How often a full disk is told of, at most: it may be full and not so in turn.
+    /// Minimum interval between "disk is full" warnings. A disk may alternate between full and not full.
     const TOLD_EVERY: Duration = Duration::from_secs(60);
 
-    /// Whether records have to wait for room.
+    /// Returns whether the disk is full, so that appends are rejected.
     pub fn is_full(&self) -> bool {
         self.is_full.load(Ordering::Relaxed)
     }
 
-    /// Notes that something did not fit.
+    /// Marks the disk as full.
     pub fn ran_out(&self, dir: &Path) {
         if self.is_full.swap(true, Ordering::Relaxed) {
             return;
@@ -75,46 +75,47 @@ impl Room {
         let mut told = self.told.lock();
         if told.0.is_none_or(|at| at.elapsed() >= Self::TOLD_EVERY) {
             *told = (Some(Instant::now()), true);
-            warn!(dir = %dir.display(), "the disk is full: what is there is served, and no records are taken until there is room (No space left on device)");
+            warn!(dir = %dir.display(), "the disk is full (No space left on device); rejecting appends until space is freed, reads are still \
+                 served");
         }
     }
 
-    /// Notes a partition whose records did not fit.
+    /// Records that an append to a partition was rejected.
     pub fn turned_away(&self, partition: PartitionKey) {
         self.turned_away.lock().insert(partition);
     }
 
-    /// The partitions whose records did not fit since this was asked last.
+    /// Returns the partitions whose appends were rejected since the last call.
     pub fn take_turned_away(&self) -> HashSet<PartitionKey> {
         std::mem::take(&mut self.turned_away.lock())
     }
 
-    /// Notes that there is room again.
+    /// Marks the disk as having free space again.
     pub fn came_back(&self, dir: &Path) {
         if self.is_full.swap(false, Ordering::Relaxed) && std::mem::take(&mut self.told.lock().1) {
-            info!(dir = %dir.display(), "there is room on the disk: records are taken again");
+            info!(dir = %dir.display(), "the disk has free space again; accepting appends");
         }
     }
 }
 
-/// One `log.dirs` entry in use.
+/// An open log directory.
 #[derive(Debug)]
 pub struct LogDir {
     path: Arc<Path>,
     id: Uuid,
-    /// The broker epoch under which it was closed in order; `None` after any other stop.
+    /// The broker epoch from the clean shutdown marker. `None` after an unclean shutdown.
     clean_epoch: Option<i64>,
     offline: AtomicBool,
     room: Arc<Room>,
     syncs: Arc<Durations>,
     partitions: AtomicUsize,
     checkpoints: Mutex<OffsetCheckpoints>,
-    /// Partition directories that stand on the disk and belong to no partition that this broker holds by now. Known
-    /// from one listing, so that a partition without a directory costs no look at the disk.
+    /// Partition directories on disk that no local replica has claimed yet. They come from one directory listing, so a
+    /// partition without a directory costs no disk access.
     unclaimed: Mutex<HashSet<TopicPartition>>,
-    /// Copies of logs that were on their way here when the last run ended, until their partitions come.
+    /// Future logs left by the previous run, until their partitions claim them.
     futures: Mutex<HashMap<TopicPartition, PathBuf>>,
-    /// It takes no new partitions (`cordoned.log.dirs`).
+    /// Whether the directory is in `cordoned.log.dirs` and accepts no new partitions.
     cordoned: AtomicBool,
     leftovers: Vec<PathBuf>,
     _lock: DirLock,
@@ -128,7 +129,7 @@ impl LogDir {
             match kind {
                 DirKind::Current => drop(unclaimed.insert(partition)),
                 DirKind::Delete => leftovers.push(path),
-                // One move leads here at a time: of two copies, one was given up.
+                // Only one move to this directory is active at a time, so a second future log was abandoned.
                 DirKind::Future => leftovers.extend(futures.insert(partition, path)),
                 DirKind::Stray => {}
             }
@@ -150,56 +151,56 @@ impl LogDir {
         })
     }
 
-    /// Its path.
+    /// Returns the directory's path.
     pub fn path(&self) -> &Path {
         &self.path
     }
 
-    /// Its path, to be kept: one for all of its partitions.
+    /// Returns the path as an `Arc` that all of its partitions share.
     pub fn shared_path(&self) -> Arc<Path> {
         Arc::clone(&self.path)
     }
 
-    /// How long it took to make logs in it durable.
+    /// Returns the histogram of sync latencies in this directory.
     pub const fn syncs(&self) -> &Arc<Durations> {
         &self.syncs
     }
 
-    /// Its id in meta.properties.
+    /// Returns the directory id from `meta.properties`.
     pub const fn id(&self) -> Uuid {
         self.id
     }
 
-    /// Whether the last stop wrote everything.
+    /// Returns whether the last shutdown was clean.
     pub const fn was_clean(&self) -> bool {
         self.clean_epoch.is_some()
     }
 
-    /// Whether it failed since the start.
+    /// Returns whether the directory has failed since the broker started.
     pub fn is_offline(&self) -> bool {
         self.offline.load(Ordering::Acquire)
     }
 
-    /// Takes it out of service. `true` the first time.
+    /// Takes the directory offline. Returns `true` if it was online.
     pub fn fail(&self) -> bool {
         let first = !self.offline.swap(true, Ordering::AcqRel);
         if first {
-            error!(dir = %self.path.display(), "log directory is out of service until a restart");
+            error!(dir = %self.path.display(), "log directory failed and is offline until the broker restarts");
         }
         first
     }
 
-    /// Whether its disk has room.
+    /// Returns the free space status of its disk.
     pub const fn room(&self) -> &Arc<Room> {
         &self.room
     }
 
-    /// The offsets of its partitions that go into the checkpoint files.
+    /// Returns the offset checkpoints of its partitions.
     pub const fn checkpoints(&self) -> &Mutex<OffsetCheckpoints> {
         &self.checkpoints
     }
 
-    /// How a partition's log is to be opened, and its high watermark, as the checkpoints say.
+    /// Returns a partition's recovery parameters and high watermark from the checkpoints.
     pub fn checkpointed(&self, name: &TopicPartition) -> (RecoverySpec, Offset) {
         let checkpoints = self.checkpoints.lock();
         let high_watermark = checkpoints.high_watermarks.get(name);
@@ -214,44 +215,44 @@ impl LogDir {
         (spec, high_watermark)
     }
 
-    /// Directories of deleted partitions that the last run had no time to remove.
+    /// Returns the directories of deleted partitions that the previous run did not remove.
     pub fn leftovers(&self) -> &[PathBuf] {
         &self.leftovers
     }
 
-    /// Takes the directory of a partition that is held from now on. Whether there is one.
+    /// Claims a partition's directory for a local replica. Returns whether the directory exists.
     pub fn claim(&self, name: &TopicPartition) -> bool {
         self.unclaimed.lock().remove(name)
     }
 
-    /// Gives up a partition whose directory, if it has one, stays on the disk.
+    /// Releases a partition. Its directory, if it has one, stays on disk.
     pub fn release(&self, name: &TopicPartition) {
         if self.partition_path(name).is_dir() {
             self.unclaimed.lock().insert(name.clone());
         }
     }
 
-    /// The copy of a partition's log that was found here, if nobody took it yet.
+    /// Returns the path of a partition's unclaimed future log in this directory.
     pub fn future(&self, name: &TopicPartition) -> Option<PathBuf> {
         self.futures.lock().get(name).cloned()
     }
 
-    /// Takes it.
+    /// Claims a partition's future log and returns its path.
     pub fn claim_future(&self, name: &TopicPartition) -> Option<PathBuf> {
         self.futures.lock().remove(name)
     }
 
-    /// The partitions whose copies nobody took.
+    /// Returns the partitions whose future logs are unclaimed.
     pub fn unclaimed_futures(&self) -> Vec<TopicPartition> {
         self.futures.lock().keys().cloned().collect()
     }
 
-    /// Whether it takes no new partitions.
+    /// Returns whether the directory is cordoned and accepts no new partitions.
     pub fn is_cordoned(&self) -> bool {
         self.cordoned.load(Ordering::Relaxed)
     }
 
-    /// Counts a partition in (`1`) or out (`-1`).
+    /// Adjusts the partition count by `change`.
     pub fn count(&self, change: isize) {
         if change >= 0 {
             self.partitions.fetch_add(change.unsigned_abs(), Ordering::Relaxed);
@@ -260,30 +261,31 @@ impl LogDir {
         }
     }
 
-    /// Partitions in it.
+    /// Returns the number of partitions in the directory.
     pub fn partition_count(&self) -> usize {
         self.partitions.load(Ordering::Relaxed)
     }
 
-    /// The directory of a partition inside it.
+    /// Returns the path of a partition's directory.
     pub fn partition_path(&self, name: &TopicPartition) -> PathBuf {
         self.path.join(name.to_string())
     }
 }
 
-/// All directories of this broker.
+/// All log directories of this broker.
 #[derive(Debug)]
 pub struct LogDirs {
     dirs: Vec<LogDir>,
-    /// Those of the configuration that could not be opened.
+    /// Configured directories that could not be opened.
     left_out: Vec<PathBuf>,
 }
 
 impl LogDirs {
-    /// Locks and reads every directory. One that fails is reported and left out; the metadata directory must not fail.
+    /// Locks and reads every directory. A directory that fails is logged and skipped, except for the metadata
+    /// directory.
     ///
     /// # Errors
-    /// When a directory belongs to another cluster or node, or none is usable.
+    /// Fails if a directory belongs to another cluster or node, or if none is usable.
     pub fn open(
         paths: &[PathBuf],
         metadata_dir: &Path,
@@ -296,12 +298,13 @@ impl LogDirs {
                 Ok((dir, meta)) => {
                     Self::check(path, "node.id", &meta.node_id.to_string(), &node.to_string())?;
                     Self::check(path, "cluster.id", &meta.cluster_id, cluster_id)?;
-                    info!(dir = %path.display(), clean = dir.was_clean(), "log directory opened");
+                    info!(dir = %path.display(), clean = dir.was_clean(), "opened log directory");
                     dirs.push(dir);
                 }
                 Err(fault) if path == metadata_dir => return Err(fault),
                 Err(fault) => {
-                    error!(dir = %path.display(), error = %fault, "log directory left out: replicas in it are out of service until a start finds it again");
+                    error!(dir = %path.display(), error = %fault, "cannot open log directory; its replicas are offline until the broker restarts with the \
+                         directory available");
                     left_out.push(path.clone());
                 }
             }
@@ -328,23 +331,23 @@ impl LogDirs {
         Err(LogDirError::Mismatch { path: path.to_owned(), what, found, expected })
     }
 
-    /// All of them, failed ones included.
+    /// Iterates over the open directories, including those that have failed since.
     pub fn iter(&self) -> impl Iterator<Item = &LogDir> {
         self.dirs.iter()
     }
 
-    /// The one at `path`.
+    /// Returns the directory at `path`.
     pub fn at(&self, path: &Path) -> Option<&LogDir> {
         self.dirs.iter().find(|dir| &*dir.path == path)
     }
 
-    /// The one with this id.
+    /// Returns the directory with this id.
     pub fn by_id(&self, id: Uuid) -> Option<&LogDir> {
         self.dirs.iter().find(|dir| dir.id == id)
     }
 
-    /// Where a new partition goes: the directory named by the controller, else the one with the fewest partitions that
-    /// is not cordoned. If all are, the partition must go somewhere.
+    /// Chooses the directory for a new partition: the one assigned by the controller, or else the one with the fewest
+    /// partitions. Cordoned directories are used only if there is no other.
     pub fn place(&self, wanted: Option<Uuid>) -> Option<&LogDir> {
         let online = || self.dirs.iter().filter(|dir| !dir.is_offline());
         wanted
@@ -352,48 +355,48 @@ impl LogDirs {
             .or_else(|| online().min_by_key(|dir| (dir.is_cordoned(), dir.room().is_full(), dir.partition_count())))
     }
 
-    /// The directory that already holds a partition's log, which nobody has claimed yet. If two do, as Kafka leaves it
-    /// when it is killed at the end of a move, the one that the controller knows.
+    /// Returns the directory that holds a partition's unclaimed log. Kafka can leave two if it is killed at the end of
+    /// a move; the one known to the controller is preferred.
     pub fn holding(&self, name: &TopicPartition, known: Option<Uuid>) -> Option<&LogDir> {
         let holds = |dir: &&LogDir| !dir.is_offline() && dir.unclaimed.lock().contains(name);
         self.dirs.iter().filter(holds).min_by_key(|dir| known != Some(dir.id))
     }
 
-    /// The directory that holds the copy of a partition's log which nobody took yet: of several, the one that the
-    /// controller knows.
+    /// Returns the directory that holds a partition's unclaimed future log. If there are several, the one known to the
+    /// controller is preferred.
     pub fn holding_future(&self, name: &TopicPartition, known: Option<Uuid>) -> Option<&LogDir> {
         let holds = |dir: &&LogDir| !dir.is_offline() && dir.futures.lock().contains_key(name);
         self.dirs.iter().filter(holds).min_by_key(|dir| known != Some(dir.id))
     }
 
-    /// Keeps new partitions from the directories at these paths, and from no others; `*` is all of them (KIP-1066).
+    /// Cordons the directories at `paths` and uncordons the others. `*` matches all directories (KIP-1066).
     pub fn cordon(&self, paths: &[String]) {
         for dir in &self.dirs {
             let named = paths.iter().any(|path| path == "*" || Path::new(path) == &*dir.path);
             if dir.cordoned.swap(named, Ordering::Relaxed) != named {
-                info!(dir = %dir.path.display(), cordoned = named, "log directory takes new partitions, or not any more");
+                info!(dir = %dir.path.display(), cordoned = named, "log directory cordon state changed");
             }
         }
     }
 
-    /// The paths of those that could not be opened at the start.
+    /// Returns the directories that could not be opened at startup.
     pub fn left_out(&self) -> &[PathBuf] {
         &self.left_out
     }
 
-    /// Whether every directory of the configuration is in use, and none failed since.
+    /// Returns whether all configured directories are online.
     pub fn is_whole(&self) -> bool {
         self.left_out.is_empty() && !self.dirs.iter().any(LogDir::is_offline)
     }
 
-    /// Whether the directory with this id is in use.
+    /// Returns whether the directory with this id is online.
     pub fn is_online(&self, id: Uuid) -> bool {
         self.by_id(id).is_some_and(|dir| !dir.is_offline())
     }
 
-    /// The broker epoch under which all of them were closed in order, -1 after any other stop: what a registration proves
-    /// with that nothing in sync was lost (KIP-966). One that is not there proves nothing
-    /// (`LogManager.readBrokerEpochFromCleanShutdownFiles`).
+    /// Returns the broker epoch of the last clean shutdown, or -1 unless all configured directories agree on it
+    /// (`LogManager.readBrokerEpochFromCleanShutdownFiles`). The broker sends it when it registers, to prove that it
+    /// lost no in-sync data (KIP-966).
     pub fn clean_epoch(&self) -> i64 {
         let mut epochs = self.dirs.iter().map(|dir| dir.clean_epoch.unwrap_or(-1));
         match epochs.next() {

@@ -1,4 +1,4 @@
-//! Counters, without locks. The admin daemon reads them; nothing on the hot path does.
+//! Lock-free broker counters. The admin daemon reads them; the hot path only writes.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -10,13 +10,13 @@ use super::request_times::{RequestSpread, RequestTime, RequestTimes};
 use logbus_model::{ErrorCode, TopicName};
 use logbus_wire::api::ApiKey;
 
-/// API keys are small numbers; anything above the table is refused before it is counted.
+/// Size of the per-API tables. Requests with a larger API key are rejected before they are counted.
 const MAX_API_KEY: usize = 96;
 
-/// Sets of counters that threads share out among themselves.
+/// Number of counter sets that the threads are spread over.
 const STRIPES: usize = 16;
 
-/// One set of counters, on cache lines that no other set is on.
+/// One set of counters, aligned so that it shares no cache line with another set.
 #[derive(Debug)]
 #[repr(align(128))]
 struct Stripe {
@@ -49,35 +49,35 @@ impl Default for Stripe {
     }
 }
 
-/// What the broker counts since it started. Each thread counts in a set of its own (nearly: there are as many sets as
-/// workers are likely), so that no count waits for another worker's cache; a reading sums the sets.
+/// Broker counters since startup. To avoid cache contention, each thread writes to its own set of counters. Threads
+/// share a set only if there are more threads than sets. A snapshot sums the sets.
 #[derive(Debug, Default)]
 pub struct Metrics {
     stripes: [Stripe; STRIPES],
-    /// Errors are rare, and when they are not they are no hurry.
+    /// Behind a lock, because errors are rare and not latency-critical.
     errors: Mutex<BTreeMap<(i16, ErrorCode), u64>>,
     refused: Mutex<BTreeMap<TopicName, Refused>>,
     /// Open connections by listener.
     connections: Mutex<BTreeMap<Arc<str>, u64>>,
 }
 
-/// How often partitions of a topic were refused.
+/// Number of failed partition requests of a topic.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Refused {
-    /// To producers.
+    /// Failed produce requests.
     pub produce: u64,
-    /// To consumers.
+    /// Failed fetch requests.
     pub fetch: u64,
 }
 
-/// A reading of all counters.
+/// A snapshot of all counters.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct MetricsSnapshot {
-    /// Requests by API, those that were asked at least once.
+    /// Request counts by API, for the APIs that have received a request.
     pub requests: Vec<(ApiKey, u64)>,
-    /// How long they took, in the same order.
+    /// Request times, in the same order.
     pub times: Vec<(ApiKey, RequestSpread)>,
-    /// Errors in answers, by API.
+    /// Error counts in responses, by API and error code.
     pub errors: Vec<(ApiKey, ErrorCode, u64)>,
     /// Bytes received on all sockets.
     pub network_in: u64,
@@ -89,13 +89,13 @@ pub struct MetricsSnapshot {
     pub bytes_out: u64,
     /// Records appended for clients.
     pub records_in: u64,
-    /// Partitions of produce requests that were refused.
+    /// Partitions that failed in produce requests.
     pub failed_produce: u64,
-    /// Partitions of fetch requests that were refused.
+    /// Partitions that failed in fetch requests.
     pub failed_fetch: u64,
     /// Connections open now, by listener.
     pub connections: Vec<(Arc<str>, u64)>,
-    /// Connections opened since the start.
+    /// Connections opened since startup.
     pub connections_total: u64,
 }
 
@@ -105,7 +105,7 @@ impl Metrics {
         thread_local! {
             static MINE: usize = NEXT.fetch_add(1, Ordering::Relaxed) % STRIPES;
         }
-        // A thread that is ending has no place of its own any more.
+        // Thread-local storage is unavailable while a thread exits.
         &self.stripes[MINE.try_with(|mine| *mine).unwrap_or(0)]
     }
 
@@ -116,12 +116,12 @@ impl Metrics {
         }
     }
 
-    /// Books the time of a request that was answered.
+    /// Records the times of a completed request.
     pub fn answered(&self, api: i16, time: RequestTime) {
         self.mine().times.add(api, time);
     }
 
-    /// Counts errors in an answer.
+    /// Counts the errors in a response.
     pub fn errors(&self, api: i16, codes: impl IntoIterator<Item = ErrorCode>) {
         let mut errors = self.errors.lock();
         for code in codes {
@@ -146,47 +146,47 @@ impl Metrics {
         mine.records_in.fetch_add(records, Ordering::Relaxed);
     }
 
-    /// Counts a refused partition of a produce.
+    /// Counts a failed partition in a produce request.
     pub fn produce_failed(&self, code: ErrorCode) {
         self.mine().failed_produce.fetch_add(1, Ordering::Relaxed);
         self.errors(ApiKey::Produce.code(), [code]);
     }
 
-    /// Counts a refusal with the topic, whose partition is here.
+    /// Updates the failure counts of a topic that has a partition on this broker.
     pub fn refused_of(&self, topic: &TopicName, what: impl FnOnce(&mut Refused)) {
         what(self.refused.lock().entry(topic.clone()).or_default());
     }
 
-    /// Refusals by topic.
+    /// Returns the failure counts by topic.
     pub fn refused(&self) -> BTreeMap<TopicName, Refused> {
         self.refused.lock().clone()
     }
 
-    /// Counts record bytes of a fetch answer.
+    /// Counts the record bytes of a fetch response.
     pub fn fetched(&self, bytes: u64) {
         self.mine().bytes_out.fetch_add(bytes, Ordering::Relaxed);
     }
 
-    /// Counts a refused partition of a fetch.
+    /// Counts a failed partition in a fetch request.
     pub fn fetch_failed(&self, code: ErrorCode) {
         self.mine().failed_fetch.fetch_add(1, Ordering::Relaxed);
         self.errors(ApiKey::Fetch.code(), [code]);
     }
 
-    /// Counts a connection.
+    /// Counts a new connection.
     pub fn connection_opened(&self, listener: &Arc<str>) {
         self.mine().connections_total.fetch_add(1, Ordering::Relaxed);
         *self.connections.lock().entry(Arc::clone(listener)).or_default() += 1;
     }
 
-    /// Counts a connection's end.
+    /// Counts a closed connection.
     pub fn connection_closed(&self, listener: &str) {
         if let Some(open) = self.connections.lock().get_mut(listener) {
             *open = open.saturating_sub(1);
         }
     }
 
-    /// Reads all counters.
+    /// Returns a snapshot of all counters.
     pub fn snapshot(&self) -> MetricsSnapshot {
         let sum = |of: fn(&Stripe) -> &AtomicU64| self.stripes.iter().map(|s| of(s).load(Ordering::Relaxed)).sum();
         let count = |key: &ApiKey| -> u64 {
@@ -224,7 +224,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_threads_count_apart_is_read_together() {
+    fn snapshot_sums_the_counters_of_all_threads() {
         let (metrics, listener) = (Metrics::default(), Arc::from("PLAINTEXT"));
         std::thread::scope(|scope| {
             for _ in 0..20 {

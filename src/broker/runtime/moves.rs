@@ -1,11 +1,11 @@
-//! Replicas that move between the log directories of this broker (KIP-113): their copies, and whose turn it is.
-//! What is done about each is decided in `state::moves`; [`mover`] does it.
+//! Moves of replicas between this broker's log directories (KIP-113): the future replicas and their schedule.
+//! `state::moves` decides each step, and [`mover`] executes it.
 //!
-//! The whole way: gate → `api/log_dirs` → `runtime/moves/alter` has `state/moves` judge the request, and begins a copy
-//! of the log in the destination. A mover thread (`runtime/moves/mover`) looks at both logs, asks `state/moves` for the
-//! one next step, and does it: cut, begin anew, copy a mebibyte of batches, tell the controller by
-//! `runtime/directory_reports`. When the metadata names the destination and next to nothing is lacking,
-//! `partition/moving` holds appends for the rest, renames the two directories and puts the copy in the log's place.
+//! A request arrives through `api/log_dirs`. `runtime/moves/alter` validates it with `state/moves` and creates a future
+//! log in the destination directory. A mover thread compares the two logs and executes one step at a time: truncate,
+//! start over, copy 1 MiB of batches, or notify the controller through `runtime/directory_reports`. Once the metadata
+//! names the destination and the future log has nearly caught up, `partition/moving` blocks appends, copies the rest,
+//! renames both directories and replaces the current log.
 
 mod alter;
 pub mod mover;
@@ -26,29 +26,29 @@ use logbus_model::{Offset, TopicPartition, Uuid};
 use logbus_state::moves::Move;
 use logbus_state::replication::{ReplicaKey, Throttle};
 
-/// A replica's copy in another log directory, on its way to take the replica's place: Kafka's future replica.
+/// A copy of a replica in another log directory that will replace it. Kafka calls this a future replica.
 #[derive(Debug)]
 pub struct FutureReplica {
     partition: Arc<Partition>,
     home: Arc<Home>,
     to: Uuid,
     path: PathBuf,
-    /// It took the replica's place, or it was given up. Nothing more is done about it.
+    /// Whether the move has completed or was cancelled. No further steps are run.
     over: AtomicBool,
     end: AtomicI64,
     size: AtomicU64,
     work: Mutex<Work>,
 }
 
-/// What the one who moves it needs.
+/// The state that a mover thread works on.
 #[derive(Debug)]
 struct Work {
     moving: Move,
-    /// The copy, once it is opened.
+    /// The future log, once it is open.
     log: Option<Box<Log>>,
-    /// How often the current log had been truncated at the last step.
+    /// Truncation count of the current log at the last step.
     truncations: Option<u64>,
-    /// It took the replica's place, or its files are gone.
+    /// Whether the future log has replaced the current log or was deleted.
     done: bool,
 }
 
@@ -59,43 +59,43 @@ impl FutureReplica {
         FutureReplica { partition, home, to, path, over, end, size, work }
     }
 
-    /// The replica that moves.
+    /// Returns the partition that is being moved.
     pub const fn partition(&self) -> &Arc<Partition> {
         &self.partition
     }
 
-    /// The id of the log directory that the copy lies in.
+    /// Returns the id of the destination log directory.
     pub const fn to(&self) -> Uuid {
         self.to
     }
 
-    /// The path of that directory.
+    /// Returns the path of the destination log directory.
     pub fn log_dir(&self) -> &Path {
         &self.home.log_dir
     }
 
-    /// The copy's own directory.
+    /// Returns the future log's own directory.
     pub fn path(&self) -> &Path {
         &self.path
     }
 
-    /// Bytes of the copy.
+    /// Returns the size of the future log in bytes.
     pub fn size(&self) -> u64 {
         self.size.load(Ordering::Relaxed)
     }
 
-    /// Where the copy ends.
+    /// Returns the end offset of the future log.
     pub fn end(&self) -> Offset {
         Offset(self.end.load(Ordering::Relaxed))
     }
 
-    /// Whether it took the replica's place, or was given up.
+    /// Returns whether the move has completed or was cancelled.
     pub fn is_over(&self) -> bool {
         self.over.load(Ordering::Acquire)
     }
 
-    /// Closes the copy, once nobody does anything about it any more. What was known of the move, and where the copy ended;
-    /// `None` if it took the replica's place before.
+    /// Waits for the running step and closes the future log. Returns the state of the move and the future log's end
+    /// offset, or `None` if the move had already completed.
     pub fn close(&self) -> Option<(Move, Offset)> {
         let mut work = self.work.lock();
         let was_done = std::mem::replace(&mut work.done, true);
@@ -112,10 +112,10 @@ impl FutureReplica {
 #[derive(Debug, Default)]
 struct Desk {
     moves: HashMap<ReplicaKey, Arc<FutureReplica>>,
-    /// When each is to be looked at, with a number that tells those of one time apart.
+    /// Scheduled steps by due time. The sequence number breaks ties.
     queue: BTreeMap<(Instant, u64), Arc<FutureReplica>>,
     numbers: u64,
-    /// Where replicas shall be made that are not here yet (`LogManager.preferredLogDirs`).
+    /// Preferred directories for replicas that do not exist here yet (`LogManager.preferredLogDirs`).
     preferred: HashMap<TopicPartition, Uuid>,
     stopping: bool,
 }
@@ -127,32 +127,32 @@ pub struct Futures {
     due: Condvar,
     /// `replica.alter.log.dirs.io.max.bytes.per.second`.
     throttle: Mutex<Throttle>,
-    /// Held while moves are begun or given up, so that two requests do not meet (`replicaStateChangeLock`).
+    /// Serializes starting and cancelling moves (`replicaStateChangeLock`).
     changes: Mutex<()>,
 }
 
 impl Futures {
-    /// Whoever begins moves or gives them up holds this.
+    /// Takes the lock that must be held to start or cancel a move.
     pub fn change(&self) -> MutexGuard<'_, ()> {
         self.changes.lock()
     }
 
-    /// The bound on what is copied in a second.
+    /// Returns the throttle on the copy rate.
     pub const fn throttle(&self) -> &Mutex<Throttle> {
         &self.throttle
     }
 
-    /// The copy of a replica, if it has one.
+    /// Returns the future replica of a replica, if it has one.
     pub fn of(&self, key: ReplicaKey) -> Option<Arc<FutureReplica>> {
         self.desk.lock().moves.get(&key).cloned()
     }
 
-    /// All copies.
+    /// Returns all future replicas.
     pub fn all(&self) -> Vec<Arc<FutureReplica>> {
         self.desk.lock().moves.values().cloned().collect()
     }
 
-    /// Begins a move, or goes on with one, with the copy in `path`.
+    /// Starts or resumes a move, with the future log in `path`.
     pub fn begin(&self, partition: Arc<Partition>, home: Arc<Home>, to: Uuid, path: PathBuf) {
         let key = partition.replica_key();
         let future = Arc::new(FutureReplica::new(partition, home, to, path));
@@ -160,37 +160,37 @@ impl Futures {
         self.again(future, Duration::ZERO);
     }
 
-    /// Has nothing more done about a copy. What is being done about it right now may still go on.
+    /// Stops scheduling steps for a move. A step that is already running may still finish.
     pub fn forget(&self, key: ReplicaKey) -> Option<Arc<FutureReplica>> {
         let gone = self.desk.lock().moves.remove(&key)?;
         gone.over.store(true, Ordering::Release);
         Some(gone)
     }
 
-    /// Has a move looked at now: the metadata says something new of its replica.
+    /// Schedules an immediate step, because the replica's metadata has changed.
     pub fn nudge(&self, key: ReplicaKey) {
         if let Some(future) = self.of(key) {
             self.again(future, Duration::ZERO);
         }
     }
 
-    /// Remembers where a replica shall be made, should it come.
+    /// Records the preferred directory for a replica that may be created later.
     pub fn prefer(&self, name: TopicPartition, dir: Uuid) {
         self.desk.lock().preferred.insert(name, dir);
     }
 
-    /// Where a replica that comes now shall be made.
+    /// Removes and returns the preferred directory of a new replica.
     pub fn take_preferred(&self, name: &TopicPartition) -> Option<Uuid> {
         self.desk.lock().preferred.remove(name)
     }
 
-    /// Ends the waits of those who move.
+    /// Signals shutdown and wakes the mover threads.
     pub fn stop(&self) {
         self.desk.lock().stopping = true;
         self.due.notify_all();
     }
 
-    /// Waits for a copy that something is to be done about; `None` when it is time to stop.
+    /// Waits for the next move that is due. Returns `None` on shutdown.
     fn next(&self) -> Option<Arc<FutureReplica>> {
         let mut desk = self.desk.lock();
         loop {
@@ -210,7 +210,7 @@ impl Futures {
         }
     }
 
-    /// Has a copy looked at after a pause.
+    /// Schedules the next step of a move after `delay`.
     fn again(&self, future: Arc<FutureReplica>, pause: Duration) {
         let mut desk = self.desk.lock();
         desk.numbers += 1;

@@ -1,5 +1,5 @@
-//! The offsets of a log directory that go into its checkpoint files, kept in memory between writes: a pass changes the
-//! lines of the partitions that moved, and writes a file only if a line of it did.
+//! In-memory copies of a log directory's checkpoint files. Callers update the entries of the partitions that changed,
+//! and a file is written only if one of its entries did.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -13,13 +13,12 @@ use logbus_log::files::{
 use logbus_log::{Log, LogError};
 use logbus_model::{Offset, TopicPartition};
 
-/// The lines of one checkpoint file. A partition without a line stands at 0, for Kafka too, so that partitions that
-/// never held a record have none.
+/// The entries of one checkpoint file. As in Kafka, a missing entry means offset 0, so empty partitions have none.
 #[derive(Debug, Default)]
 pub struct CheckpointedOffsets {
     offsets: BTreeMap<TopicPartition, Offset>,
     changed: bool,
-    /// The file has an entry that is higher than the one here.
+    /// Whether the file on disk has an entry that is higher than the one in memory.
     lowered: bool,
 }
 
@@ -28,12 +27,12 @@ impl CheckpointedOffsets {
         CheckpointedOffsets { offsets, changed: false, lowered: false }
     }
 
-    /// The offset of a partition.
+    /// Returns the offset of a partition.
     pub fn get(&self, name: &TopicPartition) -> Offset {
         self.offsets.get(name).copied().unwrap_or(Offset::ZERO)
     }
 
-    /// Changes the line of a partition.
+    /// Sets the offset of a partition.
     pub fn set(&mut self, name: &TopicPartition, offset: Offset) {
         let before = self.get(name);
         if before == offset {
@@ -61,7 +60,7 @@ impl CheckpointedOffsets {
         self.changed |= self.lowered;
     }
 
-    /// Gives the lines to `write` if one changed since the last time that this went well.
+    /// Calls `write` with the entries if any has changed since the last successful write.
     fn write_with(
         &mut self,
         write: impl FnOnce(&BTreeMap<TopicPartition, Offset>) -> Result<(), LogError>,
@@ -77,25 +76,26 @@ impl CheckpointedOffsets {
 /// The checkpoint files of one directory.
 #[derive(Debug, Default)]
 pub struct OffsetCheckpoints {
-    /// Up to where each log is on disk.
+    /// Recovery points: the offsets up to which the logs are synced.
     pub recovery_points: CheckpointedOffsets,
     /// High watermarks.
     pub high_watermarks: CheckpointedOffsets,
-    /// Log start offsets that are not their first segment's base.
+    /// Log start offsets that differ from the base offset of the first segment.
     pub log_starts: CheckpointedOffsets,
-    /// Up to where each log was marked (`Log::mark`).
+    /// Offsets up to which the logs were written but not necessarily synced (`Log::mark`).
     pub written: CheckpointedOffsets,
-    /// Up to where each log was compacted.
+    /// Offsets up to which the logs were compacted.
     pub compacted: CheckpointedOffsets,
 }
 
 impl OffsetCheckpoints {
-    /// Reads what stands in the directory. A stale or torn checkpoint costs a longer recovery, never data.
+    /// Reads the checkpoint files in `dir`. A stale or torn checkpoint makes recovery longer but never loses data.
     pub fn open(dir: &Path) -> OffsetCheckpoints {
         let read = |name: &str| {
             let read = read_offsets(&dir.join(name));
             CheckpointedOffsets::of(
-                read.inspect_err(|fault| warn!(error = %fault, "checkpoint ignored")).unwrap_or_default(),
+                read.inspect_err(|fault| warn!(error = %fault, "ignoring unreadable checkpoint file"))
+                    .unwrap_or_default(),
             )
         };
         OffsetCheckpoints {
@@ -107,12 +107,12 @@ impl OffsetCheckpoints {
         }
     }
 
-    /// Forgets a partition that is not held any more.
+    /// Removes the entries of a partition that is no longer hosted here.
     pub fn forget(&mut self, name: &TopicPartition) {
         self.all().into_iter().for_each(|checkpoint| checkpoint.set(name, Offset::ZERO));
     }
 
-    /// Forgets all partitions but those held.
+    /// Keeps only the entries of the partitions for which `is_hosted` returns `true`.
     pub fn retain(&mut self, held: impl Fn(&TopicPartition) -> bool) {
         self.all().into_iter().for_each(|checkpoint| checkpoint.retain(&held));
     }
@@ -122,7 +122,8 @@ impl OffsetCheckpoints {
         [recovery_points, high_watermarks, log_starts, written, compacted]
     }
 
-    /// Up to where a log was compacted, which was cut to `cut` since, if it was.
+    /// Returns the offset up to which a log is compacted. If the log was truncated, first lowers the entry to
+    /// `truncated_to`.
     pub fn compacted_up_to(&mut self, name: &TopicPartition, cut: Option<Offset>) -> Offset {
         if let Some(cut) = cut.filter(|cut| *cut < self.compacted.get(name)) {
             self.compacted.set(name, cut);
@@ -130,7 +131,7 @@ impl OffsetCheckpoints {
         self.compacted.get(name)
     }
 
-    /// Lowers a partition's entries to what its log has, after it was opened or truncated.
+    /// Lowers a partition's entries to match its log, after the log was opened or truncated.
     pub(crate) fn lower_to(&mut self, name: &TopicPartition, log: &mut Log) {
         let end = log.end_offset();
         self.compacted.lower(name, log.take_cut().map_or(end, |cut| cut.min(end)));
@@ -163,27 +164,27 @@ impl OffsetCheckpoints {
         Ok(())
     }
 
-    /// Brings `cleaner-offset-checkpoint` up to date.
+    /// Writes `cleaner-offset-checkpoint` if it has changed.
     pub fn write_compacted(&mut self, dir: &Path) -> Result<(), LogError> {
         self.compacted.write_with(|offsets| write_offsets(&dir.join(CLEANER_OFFSET_CHECKPOINT), offsets))
     }
 
-    /// Brings `recovery-point-offset-checkpoint` up to date.
+    /// Writes `recovery-point-offset-checkpoint` if it has changed.
     pub fn write_recovery_points(&mut self, dir: &Path) -> Result<(), LogError> {
         self.recovery_points.write_with(|offsets| write_offsets(&dir.join(RECOVERY_POINT_CHECKPOINT), offsets))
     }
 
-    /// Brings `replication-offset-checkpoint` up to date.
+    /// Writes `replication-offset-checkpoint` if it has changed.
     pub fn write_high_watermarks(&mut self, dir: &Path) -> Result<(), LogError> {
         self.high_watermarks.write_with(|offsets| write_offsets(&dir.join(REPLICATION_OFFSET_CHECKPOINT), offsets))
     }
 
-    /// Brings `log-start-offset-checkpoint` up to date.
+    /// Writes `log-start-offset-checkpoint` if it has changed.
     pub fn write_log_starts(&mut self, dir: &Path) -> Result<(), LogError> {
         self.log_starts.write_with(|offsets| write_offsets(&dir.join(LOG_START_OFFSET_CHECKPOINT), offsets))
     }
 
-    /// Brings the file of what was written, but not synced, up to date.
+    /// Writes the checkpoint of written but unsynced offsets if it has changed.
     pub fn write_written(&mut self, dir: &Path) -> Result<(), LogError> {
         self.written.write_with(|offsets| write_written(dir, offsets))
     }
@@ -199,13 +200,13 @@ mod tests {
     }
 
     #[test]
-    fn a_file_is_written_only_if_a_line_of_it_changed() {
+    fn writes_a_file_only_if_an_entry_changed() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join(RECOVERY_POINT_CHECKPOINT);
         let mut checkpoints = OffsetCheckpoints::open(dir.path());
         checkpoints.recovery_points.set(&name(0), Offset::ZERO);
         checkpoints.write_recovery_points(dir.path()).unwrap();
-        assert!(!path.exists(), "a partition at 0 has no line");
+        assert!(!path.exists(), "a partition at offset 0 has no entry");
         checkpoints.recovery_points.set(&name(1), Offset(5));
         checkpoints.write_recovery_points(dir.path()).unwrap();
         std::fs::remove_file(&path).unwrap();
@@ -218,7 +219,7 @@ mod tests {
     }
 
     #[test]
-    fn partitions_that_are_gone_lose_their_lines() {
+    fn removes_entries_of_removed_partitions() {
         let dir = tempfile::tempdir().unwrap();
         let mut checkpoints = OffsetCheckpoints::open(dir.path());
         (0..3).for_each(|n| checkpoints.high_watermarks.set(&name(n), Offset(7)));

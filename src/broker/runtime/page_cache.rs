@@ -1,8 +1,8 @@
-//! The bound on what the log keeps in the page cache (`log.cache.bytes`): a thread that lets go of the pages that came
-//! in first.
+//! Limits how much log data stays in the page cache (`log.cache.bytes`). A background thread evicts the oldest pages
+//! first.
 //!
-//! The kernel would keep them until memory runs short, which costs more where pages are dear to come by: on a virtual
-//! machine whose host takes free memory back, and in a container whose limit counts them.
+//! The kernel would keep the pages until memory runs short. That is costly where new pages are expensive: on a virtual
+//! machine whose host reclaims free memory, and in a container whose memory limit counts them.
 
 use std::collections::VecDeque;
 use std::path::Path;
@@ -12,22 +12,24 @@ use parking_lot::Mutex;
 use super::workers::Workers;
 use logbus_log::CachedRange;
 
-/// The bound where free memory goes back to the host, as a part of all memory: a page that the guest frees and fills
-/// again soon costs a fifth of another one from the host. A smaller part saves no more, once it is full, and leaves
-/// less to readers that are a little behind.
+/// Divisor of total memory that gives the default limit when the host reclaims free memory. Reusing a recently freed
+/// page costs the guest a fifth as much as getting one from the host. A smaller limit saves nothing more once the cache
+/// is full, and leaves less for consumers that lag slightly.
 const PART_WHERE_THE_HOST_TAKES_BACK: u64 = 4;
-/// What readers that catch up may keep of the bound: they read everything once, and what they read stands behind them.
+/// Divisor of the limit that gives the share of lagging consumers. It is small because they read everything only once.
 const PART_FOR_READERS: u64 = 16;
-/// What is asked to go a second time: it is mostly gone already, and little of the bound is wasted on it.
+/// Divisor of the limit that gives the size of the second eviction queue. Most of its pages are already evicted, so it
+/// wastes little of the limit.
 const PART_GOING: u64 = 16;
-/// Under a small bound pages are still dirty when they are to go: so much may be on its way to the disk, half of the bound at most.
+/// Minimum size of the second eviction queue, capped at half of the limit. With a small limit, pages are still dirty at
+/// their first eviction.
 const GOING_AT_LEAST: u64 = 256 << 20;
-/// The virtio device id of a memory balloon, and the feature bit by which the guest tells it of free pages
-/// (`VIRTIO_BALLOON_F_REPORTING`, Virtio 1.2 §5.5.3).
+/// The virtio device id of a memory balloon, and the feature bit for free page reporting (`VIRTIO_BALLOON_F_REPORTING`,
+/// Virtio 1.2 §5.5.3).
 const BALLOON: &str = "0x0005";
 const REPORTS_FREE_PAGES: usize = 5;
 
-/// The bound that `log.cache.bytes` asks for. -1 asks for one only where the machine's memory is dear to come by.
+/// Returns the limit for a value of `log.cache.bytes`. With -1, there is a limit only if the host reclaims free memory.
 pub fn bound(setting: i64, host_takes_back: bool, memory: u64) -> Option<u64> {
     match u64::try_from(setting) {
         Ok(0) => None,
@@ -36,13 +38,13 @@ pub fn bound(setting: i64, host_takes_back: bool, memory: u64) -> Option<u64> {
     }
 }
 
-/// All memory of the machine.
+/// Returns the machine's total memory in bytes.
 pub fn machine_memory() -> u64 {
     let info = rustix::system::sysinfo();
     info.totalram.saturating_mul(u64::from(info.mem_unit))
 }
 
-/// Whether this is a virtual machine that tells its host of free memory, as it is seen under `/sys/bus/virtio/devices`.
+/// Returns whether this is a virtual machine with free page reporting, according to `/sys/bus/virtio/devices`.
 pub fn host_takes_back_free_memory(devices: &Path) -> bool {
     let Ok(entries) = std::fs::read_dir(devices) else { return false };
     entries.filter_map(Result::ok).any(|device| {
@@ -51,26 +53,27 @@ pub fn host_takes_back_free_memory(devices: &Path) -> bool {
     })
 }
 
-/// What a partition appends before the bound is told of it: few calls, and writes that are worth a disk's while.
+/// Number of bytes that a partition appends before it reports them to the page cache limit. This keeps calls rare and
+/// disk writes large.
 pub const TELL_EVERY: u64 = 4 << 20;
-/// What a partition that appends slowly must have appended for a look in between to tell of it.
+/// Minimum number of appended bytes that periodic maintenance reports for a slow partition.
 pub const TELL_SOMETIMES: u64 = 64 << 10;
 
-/// The ranges in the page cache, in the order in which they came there.
+/// Tracks cached ranges in FIFO order and evicts the oldest ones.
 #[derive(Debug)]
 pub struct PageCacheBound {
     worker: Workers<CameIn>,
 }
 
-/// How pages came into the page cache.
+/// How a range entered the page cache.
 enum CameIn {
-    /// Not on the disk yet.
+    /// It was appended, and may not be on disk yet.
     Written(CachedRange),
-    /// From the disk.
+    /// It was read from disk.
     Read(CachedRange),
 }
 
-/// Ranges of at most so many bytes, the oldest first.
+/// A size-limited queue of ranges, oldest first.
 #[derive(Debug)]
 struct Fifo {
     most: u64,
@@ -83,7 +86,7 @@ impl Fifo {
         Fifo { most, bytes: 0, ranges: VecDeque::new() }
     }
 
-    /// Takes a range in, and gives the oldest that are too many now.
+    /// Adds a range and returns the oldest ranges that no longer fit.
     fn push(&mut self, range: CachedRange) -> Vec<CachedRange> {
         self.bytes += range.len();
         self.ranges.push_back(range);
@@ -98,12 +101,12 @@ impl Fifo {
     }
 }
 
-/// What is kept of what came in.
+/// The ranges that are kept in the page cache.
 #[derive(Debug)]
 struct Kept {
     read: Fifo,
     written: Fifo,
-    /// Pages that a busy disk has not taken when their range goes are asked to go once more, somewhat later.
+    /// Ranges to evict a second time, because a busy disk may not have written their pages by the first eviction.
     going: Fifo,
 }
 
@@ -117,7 +120,8 @@ impl Kept {
         match came_in {
             CameIn::Read(range) => self.read.push(range).iter().for_each(CachedRange::release),
             CameIn::Written(range) => {
-                // Nothing is asked for it yet: the advice that begins a write also drops what a fast disk has taken meanwhile.
+                // Do not start writeback yet: the advice that starts it also drops the pages that a fast disk has
+                // already written.
                 for range in self.written.push(range) {
                     range.release();
                     self.going.push(range).iter().for_each(CachedRange::release);
@@ -128,21 +132,21 @@ impl Kept {
 }
 
 impl PageCacheBound {
-    /// Keeps `bytes` of what it is told of.
+    /// Creates a limit that keeps at most `bytes` of the reported ranges cached.
     pub fn new(bytes: u64) -> PageCacheBound {
         let kept = Mutex::new(Kept::new(bytes));
-        // One thread: the order is the point.
+        // A single thread preserves the order.
         PageCacheBound { worker: Workers::new(1, move |came_in| kept.lock().take(came_in)) }
     }
 
-    /// Takes in what was appended.
+    /// Records appended ranges.
     pub fn written(&self, ranges: impl IntoIterator<Item = CachedRange>) {
         for range in ranges.into_iter().filter(|range| !range.is_empty()) {
             self.worker.submit("page-cache", CameIn::Written(range));
         }
     }
 
-    /// Takes in what is read from the disk.
+    /// Records a range that is being read from disk.
     pub fn read(&self, range: CachedRange) {
         self.worker.submit("page-cache", CameIn::Read(range));
     }
@@ -161,8 +165,8 @@ mod tests {
         FileSlice { file: Arc::clone(file), position, len, segment_base, hot: false, upper_bound, unchecked: None }
     }
 
-    /// What this thread has to fetch from the disk, bytes, to read a range. `is_resident` cannot judge here: it asks
-    /// with a read that does not wait, which starts read-ahead, and a fast disk has that done before the answer.
+    /// Returns how many bytes this thread fetches from disk to read a range. `is_resident` is unreliable here: its
+    /// non-blocking read starts read-ahead, which a fast disk completes before the call returns.
     fn read_from_disk(range: &FileSlice) -> u64 {
         let fetched = || {
             let counters = std::fs::read_to_string("/proc/thread-self/io").unwrap();
@@ -176,14 +180,14 @@ mod tests {
     }
 
     #[test]
-    fn the_bound_is_what_is_set_or_what_the_machine_asks_for() {
+    fn limit_follows_the_config_or_the_machine() {
         assert_eq!([bound(0, true, 400), bound(5, true, 400), bound(-1, false, 400)], [None, Some(5), None]);
         assert_eq!(bound(-1, true, 400), Some(100));
         assert!(machine_memory() > 1 << 28);
     }
 
     #[test]
-    fn a_balloon_that_is_told_of_free_pages_means_that_the_host_takes_them() {
+    fn detects_a_balloon_with_free_page_reporting() {
         let devices = tempfile::tempdir().unwrap();
         let device = |name: &str, id: &str, features: &str| {
             let path = devices.path().join(name);
@@ -194,54 +198,54 @@ mod tests {
         assert!(!host_takes_back_free_memory(&devices.path().join("none")));
         device("virtio0", "0x0002", "0000010000\n");
         device("virtio1", "0x0005", "0100000000\n");
-        assert!(!host_takes_back_free_memory(devices.path()), "a disk with that bit, and a balloon without");
+        assert!(!host_takes_back_free_memory(devices.path()), "a disk with that bit and a balloon without it");
         device("virtio1", "0x0005", "0110010100\n");
         assert!(host_takes_back_free_memory(devices.path()));
     }
 
     #[test]
-    fn what_came_in_first_goes_once_there_is_too_much() {
+    fn fifo_evicts_the_oldest_ranges() {
         let file = Arc::new(tempfile::tempfile().unwrap());
         let range = |len| CachedRange::from(&slice(&file, 0, len));
         let mut fifo = Fifo::new(100);
         assert!(fifo.push(range(60)).is_empty());
-        assert!(fifo.push(range(40)).is_empty(), "up to the bound");
+        assert!(fifo.push(range(40)).is_empty(), "exactly at the limit");
         let over = fifo.push(range(50));
         assert_eq!((over.len(), over[0].len(), fifo.bytes), (1, 60, 90));
         let over = fifo.push(range(500));
-        assert_eq!((over.len(), fifo.bytes), (3, 0), "what is larger than the bound is not kept at all");
+        assert_eq!((over.len(), fifo.bytes), (3, 0), "a range larger than the limit is not kept");
     }
 
     #[test]
-    fn pages_over_the_bound_leave_the_page_cache_and_the_others_stay() {
-        // In the tree that is built: what holds temporary files may live in memory, where pages never go.
+    fn evicts_only_pages_over_the_limit() {
+        // Use the source tree, because the temporary directory may be a tmpfs, whose pages are never evicted.
         let file = Arc::new(tempfile::tempfile_in(env!("CARGO_MANIFEST_DIR")).unwrap());
         std::os::unix::fs::FileExt::write_all_at(&*file, &vec![7; 5 * TELL_EVERY as usize], 0).unwrap();
         file.sync_data().unwrap();
         let ranges: Vec<FileSlice> = (0..5).map(|n| slice(&file, n * TELL_EVERY, TELL_EVERY as usize)).collect();
         let mut kept = Kept::new(3 * TELL_EVERY * PART_FOR_READERS);
         ranges.iter().for_each(|range| kept.take(CameIn::Read(range.into())));
-        // From the end: what is read ahead then lies in a range that was judged already.
+        // Check from the end, so that read-ahead only affects ranges that were already checked.
         let kept: Vec<bool> = ranges.iter().rev().map(|range| read_from_disk(range) == 0).collect();
         assert_eq!(kept, [true, true, true, false, false]);
     }
 
     #[test]
-    fn what_is_within_the_bound_stays_also_where_the_disk_has_it_already() {
+    fn keeps_clean_pages_within_the_limit() {
         let file = Arc::new(tempfile::tempfile_in(env!("CARGO_MANIFEST_DIR")).unwrap());
         let mut kept = Kept::new(100 * TELL_EVERY);
         let ranges: Vec<FileSlice> = (0..4).map(|n| slice(&file, n * TELL_EVERY, TELL_EVERY as usize)).collect();
         for range in &ranges {
             std::os::unix::fs::FileExt::write_all_at(&*file, &vec![7; range.len], range.position).unwrap();
-            // A fast disk, or `flush.messages`: the pages are clean when the bound hears of them.
+            // With a fast disk or `flush.messages`, the pages are already clean when they are reported.
             file.sync_data().unwrap();
             kept.take(CameIn::Written(range.into()));
         }
-        assert!(ranges.iter().all(|range| read_from_disk(range) == 0), "a reader at the tail finds it");
+        assert!(ranges.iter().all(|range| read_from_disk(range) == 0), "the tail of the log is still cached");
     }
 
     #[test]
-    fn what_was_written_is_kept_apart_from_what_readers_bring_in() {
+    fn tracks_written_and_read_ranges_separately() {
         let file = Arc::new(tempfile::tempfile().unwrap());
         let range = |len| CachedRange::from(&slice(&file, 0, len));
         let mut kept = Kept::new(1600);
@@ -249,6 +253,6 @@ mod tests {
         assert_eq!((kept.written.bytes, kept.going.bytes, kept.read.bytes), (700, 800, 0));
         (0..100).for_each(|_| kept.take(CameIn::Read(range(50))));
         let kept = (kept.written.bytes, kept.going.bytes, kept.read.bytes);
-        assert_eq!(kept, (700, 800, 100), "a reader that catches up takes nothing from the tail");
+        assert_eq!(kept, (700, 800, 100), "a lagging consumer does not evict the tail");
     }
 }

@@ -1,4 +1,4 @@
-//! One partition on this broker: its log, its state machine, and those who wait on it, under one short lock.
+//! A partition on this broker: its log, its state machine and its waiters, behind one briefly held lock.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -54,143 +54,143 @@ mod upkeep;
 #[cfg(test)]
 mod tests;
 
-/// A produced batch that was accepted.
+/// The result of an accepted produce batch.
 #[derive(Debug)]
 pub enum Produced {
-    /// It is appended.
+    /// The batch was appended.
     Now(Appended),
-    /// Another appends it together with its own; resolves when that is done.
+    /// Another task appends the batch together with its own. Resolves when that is done.
     Soon(Appending),
 }
 
-/// What becomes of a batch that was left to another to append. It is appended even if nobody waits for that; only with
-/// the runtime, or by a defect, the channel ends without an answer.
+/// The pending result of a batch that another task appends. The batch is appended even if the receiver is dropped. The
+/// channel closes without a result only when the runtime shuts down or because of a bug.
 pub type Appending = oneshot::Receiver<Result<Appended, ProduceRefusal>>;
 
-/// An append that was done.
+/// A completed append.
 #[derive(Debug)]
 pub struct Appended {
     /// Offset of the first record.
     pub base_offset: Offset,
-    /// The broker's time where the topic stamps it, else -1.
+    /// The broker's timestamp if the topic uses `LogAppendTime`, otherwise -1.
     pub log_append_time: TimestampMs,
     /// The log start offset.
     pub log_start: Offset,
-    /// How many records the batch has.
+    /// Number of records in the batch.
     pub records: i32,
-    /// Under `flush.messages`: resolves when the append is durable. No time limit applies to this part.
+    /// With `flush.messages`, resolves when the append is durable. No timeout applies to this wait.
     pub durable: Option<Settled>,
-    /// For acks=all: resolves when the append is committed, and then it is durable too, where it has to be. `None`
-    /// when it already is.
+    /// With acks=all, resolves when the append is committed, and durable if that is required. `None` if it already is.
     pub commit: Option<Settled>,
 }
 
-/// Bytes behind a log's last mark that ask for another: what a start after a kill has to scan, at most.
+/// Number of bytes after which a log requests a new written-offset checkpoint. This bounds how much recovery scans
+/// after the process is killed.
 pub const MARK_EVERY: u64 = 64 << 20;
 
-/// How a log that stands on the disk is to be opened once somebody wants it.
+/// Parameters for opening an existing log on first use.
 #[derive(Clone, Copy, Debug)]
 pub struct Unopened {
-    /// What the checkpoints say of it.
+    /// Recovery parameters from the checkpoints.
     pub spec: RecoverySpec,
-    /// Its checkpointed high watermark.
+    /// The checkpointed high watermark.
     pub high_watermark: Offset,
 }
 
-/// Where a partition's log stands when the partition is made.
+/// Whether a partition's log exists when the partition is created.
 #[derive(Clone, Copy, Debug)]
 pub enum LogPresence {
-    /// Nowhere.
+    /// There is no log yet.
     New,
-    /// On the disk, to be opened when it is wanted.
+    /// The log is on disk and is opened on first use.
     OnDisk(Unopened),
 }
 
-/// Where a partition lives. One for all partitions of a log directory.
+/// The log directory of a partition and its services, shared by all partitions in that directory.
 #[derive(Debug)]
 pub struct Home {
     /// The log directory (`log.dirs` entry).
     pub log_dir: Arc<Path>,
-    /// Syncs appends that wait for it.
+    /// Syncs appends that must be durable.
     pub flusher: Arc<Flusher>,
-    /// Whether its disk has room.
+    /// Free space status of the disk.
     pub room: Arc<Room>,
-    /// How long it took to make logs in it durable.
+    /// Sync latencies in this directory.
     pub syncs: Arc<Durations>,
-    /// Marks new logs in it as their topics'.
+    /// Writes the topic id into the directories of new logs.
     pub topic_ids: TopicIds,
 }
 
-/// Those who do the work of partitions in the background. One for all of them.
+/// Background services shared by all partitions.
 #[derive(Debug)]
 pub struct Background {
-    /// Hears when maintenance is due.
+    /// Receives maintenance requests.
     pub maintenance: Arc<PendingMaintenance>,
-    /// Hears what came into the page cache, if that is bounded.
+    /// The page cache limit, if there is one.
     pub page_cache: Option<Arc<PageCacheBound>>,
-    /// Takes in-sync sets to the controller.
+    /// Sends ISR changes to the controller.
     pub proposals: Arc<IsrProposals>,
 }
 
-/// What is remembered of the clients of a partition: of what they wrote and read, and of batches that are yet to come.
+/// Per-partition client state: traffic counters, and what is known about batches that are yet to arrive.
 #[derive(Debug, Default)]
 struct Clients {
     traffic: Traffic,
-    /// Of transactions that were not open here when their coordinators were asked.
+    /// Verifications of transactions that were not open here when their coordinator was queried.
     verifications: Verifications,
-    /// Of producers that will send them again.
+    /// Rejected batches that their producers will retry.
     turned_away: TurnedAway,
 }
 
-/// What stands behind the lock.
+/// The state behind the partition lock.
 #[derive(Debug)]
 pub struct Inner {
     /// The log.
     pub log: PartitionLog,
     /// The state machine.
     pub state: PartitionState,
-    /// The topic's settings.
+    /// The topic's config.
     pub config: Arc<PartitionConfig>,
     commits: GroupCommit,
     waiters: Waiters,
     unopened: Option<Box<Unopened>>,
-    /// Its leader raised the log's start, which no checkpoint says yet.
+    /// Whether the leader advanced the log start offset and it has not been checkpointed yet.
     start_raised: bool,
     stirred: bool,
     asked_for_mark: bool,
     clients: Option<Box<Clients>>,
 }
 
-/// A partition that this broker holds. Its log is opened when it is first wanted.
+/// A partition hosted by this broker. Its log is opened on first use.
 #[derive(Debug)]
 pub struct Partition {
     name: TopicPartition,
     topic_id: Uuid,
     background: Arc<Background>,
-    /// Replaced under `syncing` and `inner`, when a move to another directory ends.
+    /// Replaced under `syncing` and `inner` when a move to another log directory completes.
     home: ArcSwap<Home>,
-    /// Whether it serves.
+    /// Whether the partition is online.
     condition: CurrentCondition,
-    /// Whether its directory says which topic it belongs to.
+    /// Whether its directory has the topic id.
     identified: AtomicBool,
-    /// Held while the log is opened, by one for all who want it.
+    /// Held while the log is opened, so that only one caller opens it.
     opening: Mutex<()>,
-    /// Held over a whole sync, by one at a time: the kernel tells of a write that failed once, so of two syncs at the
-    /// same time one could take the error while the other acknowledges.
+    /// Held for the whole of a sync. The kernel reports a failed write only once, so with two concurrent syncs one
+    /// could consume the error while the other acknowledges the data.
     syncing: Mutex<()>,
-    /// Tells the flusher that the appends which it waits for have come.
+    /// Notifies the flusher that the appends it is waiting for have arrived.
     gathered: Condvar,
-    /// The topic's settings once more, for those who need no lock: batches are judged while others are written.
+    /// A lock-free copy of the topic's config, so that batches can be validated while others are written.
     config: ArcSwap<PartitionConfig>,
-    /// Whose turn it is to append what producers sent. Taken before `inner`, and held over many locks of it.
+    /// Selects the task that appends produced batches. Acquired before `inner`, and held across several locks of it.
     combiner: Combiner<LeftBatch>,
-    /// Whether producers are believed what they say of their batches' times.
+    /// Whether the timestamps in producers' batch headers are trusted.
     belief: Belief,
     inner: Mutex<Inner>,
 }
 
 impl Partition {
-    /// A partition with its log.
+    /// Creates a partition.
     pub fn new(
         name: TopicPartition,
         topic_id: Uuid,
@@ -239,34 +239,36 @@ impl Partition {
         }
     }
 
-    /// Topic and index.
+    /// Returns the topic name and partition index.
     #[inline]
     pub const fn name(&self) -> &TopicPartition {
         &self.name
     }
 
-    /// The topic's id.
+    /// Returns the topic id.
     pub const fn topic_id(&self) -> Uuid {
         self.topic_id
     }
 
-    /// The log directory (`log.dirs` entry) that holds it, until a move to another ends.
+    /// Returns the log directory (`log.dirs` entry) that currently holds the log.
     pub fn log_dir(&self) -> Arc<Path> {
         Arc::clone(&self.home.load().log_dir)
     }
 
-    /// Its name among what is to be maintained.
+    /// Returns the key that identifies the partition for maintenance.
     pub const fn key(&self) -> PartitionKey {
         (self.topic_id, self.name.partition)
     }
 
-    /// Where its log ends, or ended when it was last looked at: nothing is opened for that.
+    /// Returns the log end offset without opening the log. For an unopened log, returns the checkpointed high
+    /// watermark.
     pub fn last_end(&self) -> Offset {
         let inner = self.inner.lock();
         inner.unopened.as_deref().map_or_else(|| inner.log.end_offset(), |unopened| unopened.high_watermark)
     }
 
-    /// The log and its state, for what has no method here. Hold it shortly. Opens the log if that was not done yet.
+    /// Locks the log and its state, for operations that have no method here. Opens the log if needed. Hold the lock
+    /// only briefly.
     pub fn lock(&self) -> MutexGuard<'_, Inner> {
         loop {
             let inner = self.inner.lock();
@@ -278,73 +280,74 @@ impl Partition {
         }
     }
 
-    /// The topic's settings.
+    /// Returns the topic's config.
     #[inline]
     pub fn config(&self) -> Arc<PartitionConfig> {
         self.config.load_full()
     }
 
-    /// Whether its log waits to be opened.
+    /// Returns whether the log has not been opened yet.
     #[inline]
     pub fn is_unopened(&self) -> bool {
         self.condition.get() == Condition::Unopened
     }
 
-    /// How its log will be opened, if it was not yet.
+    /// Returns the parameters for opening the log, unless it is already open.
     pub fn unopened(&self) -> Option<Unopened> {
         self.inner.lock().unopened.as_deref().copied()
     }
 
-    /// Whether what stands on the disk could not be opened as a log.
+    /// Returns whether the files on disk could not be opened as a log.
     pub fn is_broken(&self) -> bool {
         self.condition.get() == Condition::Broken
     }
 
-    /// Whether it is out of service.
+    /// Returns whether the partition is offline.
     #[inline]
     pub fn is_offline(&self) -> bool {
         self.condition.get().is_out()
     }
 
-    /// Whether it is out of service because it was deleted or moved away: no fault of its disk.
+    /// Returns whether the partition is offline because it was deleted or reassigned, and not because of a disk
+    /// failure.
     pub fn is_gone(&self) -> bool {
         self.condition.get() == Condition::Gone
     }
 
-    /// Takes the partition out of service after a disk fault: every wait ends with KAFKA_STORAGE_ERROR.
+    /// Takes the partition offline after a disk failure. All waiters fail with KAFKA_STORAGE_ERROR.
     pub fn go_offline(&self) {
         self.go_offline_with(ErrorCode::KafkaStorageError);
     }
 
-    /// Says that the partition is about to go, so that nobody begins to open its log any more. Whether somebody is at it,
-    /// which may take as long as the log is large: [`Partition::go_offline_with`] waits for that.
+    /// Marks the partition as removed, so that its log is no longer opened. Returns whether the log is being opened
+    /// right now, which can take long for a large log. [`Partition::go_offline_with`] waits for that to finish.
     pub fn begin_to_go(&self) -> bool {
         self.condition.take(Event::Went);
         self.opening.try_lock().is_none()
     }
 
-    /// Takes the partition out of service: deleted, or moved away.
+    /// Takes the partition offline, for example because it was deleted or reassigned. All waiters fail with `error`.
     pub fn go_offline_with(&self, error: ErrorCode) {
         let goes = error != ErrorCode::KafkaStorageError;
         let before = self.condition.take(if goes { Event::Went } else { Event::DiskFailed });
-        // Whoever opens the log has its files in hand, which may be renamed after this.
+        // Wait for a concurrent open, because the log's files may be renamed after this call.
         let _opened = goes.then(|| self.opening.lock());
         if !before.is_out() || goes {
-            // Appends look at the flag under this lock: whoever waits now is told, and nobody comes after.
+            // Appends check the flag under this lock, so all current waiters are failed and no new ones can be added.
             let mut inner = self.inner.lock();
             inner.waiters.fail(error);
             if let Some(log) = inner.log.made_mut().filter(|_| goes) {
-                // Maintenance that holds the partition still writes to files by their names.
+                // Maintenance tasks that still hold the partition would otherwise write to its files by path.
                 log.retire();
             }
         }
     }
 
-    /// Checks that the log can be used, and opens it for that if need be.
+    /// Checks that the log is usable, and opens it if needed.
     ///
     /// # Errors
-    /// KAFKA_STORAGE_ERROR after a disk fault; NOT_LEADER_OR_FOLLOWER when what stands on the disk is no log;
-    /// UNKNOWN_TOPIC_OR_PARTITION when the partition is not here any more.
+    /// KAFKA_STORAGE_ERROR after a disk failure, NOT_LEADER_OR_FOLLOWER if the log could not be opened, and
+    /// UNKNOWN_TOPIC_OR_PARTITION if the partition was removed.
     #[inline]
     pub fn check_online(&self) -> Result<(), ErrorCode> {
         loop {
@@ -361,17 +364,18 @@ impl Partition {
         }
     }
 
-    /// Takes the controller's assignment. A new term that this broker leads begins at the log's end.
+    /// Applies the controller's assignment. If this broker leads a new leader epoch, the epoch starts at the log end
+    /// offset.
     ///
     /// # Errors
-    /// When the epoch cannot be written to disk.
+    /// Fails if the leader epoch cannot be written to disk.
     pub fn assign(&self, assignment: Assignment) -> Result<(), LogError> {
         let now = TimestampMs::steady();
         let mut inner = self.inner.lock();
         let epoch = assignment.leader_epoch;
         let led = inner.state.is_leader();
         if inner.unopened.is_some() {
-            // Where the log ends is told when it is opened; so is the term.
+            // The log end offset and the leader epoch are set when the log is opened.
             inner.state.assign(assignment, Offset::ZERO, now);
             return Ok(());
         }
@@ -393,7 +397,7 @@ impl Partition {
         Ok(())
     }
 
-    /// Takes new settings of the topic. A lower `min.insync.replicas` can commit records that were waiting for replicas.
+    /// Applies a new topic config. A lower `min.insync.replicas` can commit records that were waiting for replicas.
     pub fn configure(&self, config: Arc<PartitionConfig>) {
         let mut inner = self.inner.lock();
         inner.log.set_config(Arc::clone(&config.log));
@@ -406,25 +410,25 @@ impl Partition {
         }
     }
 
-    /// Notes a disk fault: the partition is out of service until a restart, and every wait on it ends.
+    /// Handles an I/O error: takes the partition offline until a restart and fails all its waiters.
     pub fn fault(&self, fault: &LogError) -> ErrorCode {
         self.fault_under(&mut self.inner.lock(), fault)
     }
 
     fn fault_under(&self, inner: &mut Inner, fault: &LogError) -> ErrorCode {
         if self.is_gone() {
-            // Its files went while somebody still had to do with them. That is no fault.
+            // The files were removed while they were still in use. That is not a disk failure.
             return ErrorCode::UnknownTopicOrPartition;
         }
-        error!(partition = %self.name, error = %fault, "disk fault");
+        error!(partition = %self.name, error = %fault, "storage error; taking the partition offline");
         self.take_out(inner)
     }
 
-    /// Takes this partition alone out of service, until its log is opened anew.
+    /// Takes only this partition offline, until its log is reopened.
     fn break_down(&self, inner: &mut Inner) {
         self.condition.take(Event::Broke);
         self.take_out(inner);
-        // Maintenance forgets who is out of service, and is to be told again.
+        // Maintenance stops tracking offline partitions, so it must be notified again later.
         (inner.stirred, inner.asked_for_mark) = (false, false);
     }
 
@@ -434,7 +438,7 @@ impl Partition {
         ErrorCode::KafkaStorageError
     }
 
-    /// The leader of the partition, as the controller last said.
+    /// Returns the leader and leader epoch from the latest assignment.
     pub fn leader(&self) -> (BrokerId, LeaderEpoch) {
         let inner = self.inner.lock();
         let assignment = inner.state.assignment();

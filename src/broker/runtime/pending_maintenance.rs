@@ -1,4 +1,5 @@
-//! Which partitions have maintenance due: told by the partitions themselves, so that nobody walks over those at rest.
+//! Queue of partitions that need maintenance. Partitions add themselves, so maintenance never has to scan the idle
+//! ones.
 
 use std::sync::Weak;
 use std::time::{Duration, Instant};
@@ -10,15 +11,15 @@ use super::replicas::Replicas;
 use logbus_log::Log;
 use logbus_model::{PartitionId, Uuid};
 
-/// A partition by its topic's id and its index.
+/// A partition's topic id and index.
 pub type PartitionKey = (Uuid, PartitionId);
 
-/// What has come up since it was last taken.
+/// The maintenance requests since the last [`PendingMaintenance::take`].
 #[derive(Debug, Default, PartialEq, Eq)]
 pub struct Due {
-    /// Partitions that were written or read for the first time since they came to rest.
+    /// Partitions that were written or read for the first time since they became idle.
     pub stirred: Vec<PartitionKey>,
-    /// Partitions with so much behind their last mark that they need another.
+    /// Partitions that have written enough to need a new written-offset checkpoint.
     pub unmarked: Vec<PartitionKey>,
 }
 
@@ -28,7 +29,7 @@ struct State {
     stopping: bool,
 }
 
-/// The way from partitions to the thread that does their pending.
+/// The queue from partitions to the maintenance thread.
 #[derive(Debug, Default)]
 pub struct PendingMaintenance {
     state: Mutex<State>,
@@ -42,31 +43,31 @@ impl PendingMaintenance {
         PendingMaintenance { replicas, ..PendingMaintenance::default() }
     }
 
-    /// Lowers a partition's checkpoints to the log that was just opened. This cannot be queued, because it must be on disk
-    /// before the first append.
+    /// Lowers a partition's checkpoints to match the log that was just opened. This cannot be queued, because it must
+    /// be on disk before the first append.
     pub(super) fn opened(&self, partition: &Partition, log: &mut Log) {
         if let Some(replicas) = self.replicas.upgrade() {
             replicas.lower_checkpoints(&partition.log_dir(), partition.name(), log);
         }
     }
 
-    /// Tells of a partition that was at rest and is not any more.
+    /// Reports that an idle partition became active.
     pub fn stirred(&self, partition: PartitionKey) {
         self.state.lock().due.stirred.push(partition);
     }
 
-    /// Asks for a mark, soon.
+    /// Requests a written-offset checkpoint and wakes the maintenance thread.
     pub fn unmarked(&self, partition: PartitionKey) {
         self.state.lock().due.unmarked.push(partition);
         self.wake.notify_one();
     }
 
-    /// Takes what has come up.
+    /// Takes all pending requests.
     pub fn take(&self) -> Due {
         std::mem::take(&mut self.state.lock().due)
     }
 
-    /// Waits until `until`, or less long if a partition asks for a mark. `false` when it is time to stop.
+    /// Waits until `until`, or until a partition requests a checkpoint. Returns `false` on shutdown.
     pub fn wait(&self, until: Instant) -> bool {
         let mut state = self.state.lock();
         while !state.stopping && state.due.unmarked.is_empty() {
@@ -77,7 +78,7 @@ impl PendingMaintenance {
         !state.stopping
     }
 
-    /// Sleeps, unless it is time to stop; `false` then.
+    /// Sleeps for `pause`. Returns `false` on shutdown.
     pub fn pause(&self, pause: Duration) -> bool {
         let until = Instant::now() + pause;
         let mut state = self.state.lock();
@@ -89,12 +90,12 @@ impl PendingMaintenance {
         !state.stopping
     }
 
-    /// Whether it is time to stop.
+    /// Returns whether the broker is shutting down.
     pub fn is_stopping(&self) -> bool {
         self.state.lock().stopping
     }
 
-    /// Ends the waits.
+    /// Signals shutdown and wakes all waiting threads.
     pub fn stop(&self) {
         self.state.lock().stopping = true;
         self.wake.notify_all();
@@ -106,7 +107,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_request_for_a_mark_ends_the_wait_and_a_stop_does() {
+    fn wait_ends_on_a_checkpoint_request_or_shutdown() {
         let pending = PendingMaintenance::default();
         let far = Instant::now() + Duration::from_secs(3600);
         pending.stirred((Uuid(1), 0));

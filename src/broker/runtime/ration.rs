@@ -1,10 +1,10 @@
-//! A few lines for many events: whoever tries again and again must not fill a log.
+//! Rate limiting for log lines, so that a retrying client cannot flood a log.
 
 use std::time::Duration;
 
 use tokio::time::Instant;
 
-/// So many lines in each period, and a count of what got none.
+/// Allows a fixed number of log lines per period, and counts the suppressed events.
 #[derive(Debug)]
 pub struct Ration {
     most: u32,
@@ -15,12 +15,12 @@ pub struct Ration {
 }
 
 impl Ration {
-    /// At most so many lines in a period.
+    /// Creates a limiter that allows `max_lines` lines per period.
     pub const fn new(most: u32, period: Duration) -> Ration {
         Ration { most, period, since: None, taken: 0, left_out: 0 }
     }
 
-    /// Takes a line; gives how many events got none since the last one, or nothing when this one gets none either.
+    /// Records an event. If it may be logged, returns the number of events suppressed since the last line.
     pub fn take(&mut self, now: Instant) -> Option<u64> {
         if self.is_over(now) {
             (self.since, self.taken) = (Some(now), 0);
@@ -33,17 +33,18 @@ impl Ration {
         Some(std::mem::take(&mut self.left_out))
     }
 
-    /// Notes that events got no line for another reason than this ration.
+    /// Counts events that were suppressed for another reason.
     pub fn leave_out(&mut self, count: u64) {
         self.left_out += count;
     }
 
-    /// How many events got no line in a period that is over: for who does not wait for the next line to say so.
+    /// Takes the suppressed count if the period has ended, for callers that report it without waiting for the next
+    /// line.
     pub fn owed(&mut self, now: Instant) -> u64 {
         if self.is_over(now) { std::mem::take(&mut self.left_out) } else { 0 }
     }
 
-    /// The same for the period that is under way.
+    /// Takes the suppressed count, even if the period has not ended.
     pub fn settle(&mut self) -> u64 {
         std::mem::take(&mut self.left_out)
     }
@@ -60,7 +61,7 @@ mod tests {
     const PERIOD: Duration = Duration::from_secs(10);
 
     #[test]
-    fn the_first_events_of_a_period_get_lines_and_the_next_line_counts_the_others() {
+    fn logs_the_first_events_and_counts_the_suppressed_ones() {
         let (mut ration, start) = (Ration::new(20, PERIOD), Instant::now());
         let written = (0..1000).filter(|_| ration.take(start).is_some()).count();
         assert_eq!(written, 20);
@@ -69,7 +70,7 @@ mod tests {
     }
 
     #[test]
-    fn what_was_left_out_is_owed_once_the_period_is_over() {
+    fn reports_the_suppressed_count_after_the_period() {
         let (mut ration, start) = (Ration::new(1, PERIOD), Instant::now());
         assert_eq!([(); 3].map(|()| ration.take(start)), [Some(0), None, None]);
         assert_eq!((ration.owed(start), ration.owed(start + PERIOD), ration.owed(start + PERIOD)), (0, 2, 0));

@@ -1,6 +1,7 @@
-//! The partitions that this broker holds: found by name or id, created and removed as the metadata says.
+//! The replicas on this broker: looked up by topic name or id, and created and removed according to the metadata.
 //!
-//! Partitions, their flusher, moves and replication know each other by name: each hands a partition to the next.
+//! Partitions, flushers, log directory moves and replication depend on each other directly, because each passes
+//! partitions to the next.
 
 mod checkpoints;
 mod moving;
@@ -31,7 +32,7 @@ use logbus_model::{BrokerId, ErrorCode, Offset, PartitionId, TimestampMs, TopicN
 use logbus_state::metadata::DirectoryId;
 use logbus_state::partition::{Assignment, PartitionState};
 
-/// The partitions of one topic, by index; `None` where this broker holds no replica.
+/// The partitions of one topic, by index. `None` where this broker has no replica.
 pub type TopicSlots = Vec<Option<Arc<Partition>>>;
 
 #[derive(Debug, Default)]
@@ -46,7 +47,7 @@ pub struct Replicas {
     myself: Weak<Replicas>,
     me: BrokerId,
     dirs: LogDirs,
-    /// One for each directory.
+    /// The shared context of each log directory.
     homes: HashMap<PathBuf, Arc<Home>>,
     background: Arc<Background>,
     futures: Futures,
@@ -55,34 +56,35 @@ pub struct Replicas {
     page_cache: Option<Arc<PageCacheBound>>,
     proposals: Arc<IsrProposals>,
     dir_failed: Notify,
-    /// Partitions whose logs stand on the disk and wait to be opened.
+    /// Partitions whose logs exist on disk and have not been opened yet.
     unopened: Mutex<Vec<Arc<Partition>>>,
     has_unopened: AtomicBool,
     has_started: AtomicBool,
     deleted_dirs: Mutex<Vec<(TimestampMs, PathBuf)>>,
-    /// Those who take down partitions that went while their logs were opened; until then the directories are theirs.
+    /// Threads that are removing partitions whose logs were being opened. Each thread owns its partition's directory
+    /// until it ends.
     leaving: Mutex<HashMap<TopicPartition, JoinHandle<()>>>,
 }
 
-/// What the metadata says of a partition this broker holds.
+/// The metadata of a partition that has a replica on this broker.
 #[derive(Clone, Debug)]
 pub struct Placement {
     /// The partition.
     pub name: TopicPartition,
     /// Its topic's id.
     pub topic_id: Uuid,
-    /// Who leads and follows.
+    /// The leader, replicas and ISR.
     pub assignment: Assignment,
-    /// The directory the controller chose, if any.
+    /// The log directory assigned by the controller, if any.
     pub directory: Option<Uuid>,
-    /// Whether its records were given up, so that it may begin with an empty log.
+    /// Whether the replica's records were declared lost, so that it may start with an empty log.
     pub is_given_up: bool,
-    /// The topic's settings.
+    /// The topic's config.
     pub config: Arc<PartitionConfig>,
 }
 
 impl Replicas {
-    /// No partitions yet; `page_cache` bounds what their logs keep there.
+    /// Creates an empty set of replicas. `page_cache` limits how much of their logs stays cached.
     pub fn new(me: BrokerId, dirs: LogDirs, page_cache: Option<Arc<PageCacheBound>>) -> Arc<Replicas> {
         Arc::new_cyclic(|myself: &Weak<Replicas>| {
             let maintenance = Arc::new(PendingMaintenance::of(Weak::clone(myself)));
@@ -130,32 +132,32 @@ impl Replicas {
         })
     }
 
-    /// What partitions want done.
+    /// Returns the queue of pending maintenance.
     pub const fn maintenance(&self) -> &Arc<PendingMaintenance> {
         &self.maintenance
     }
 
-    /// The bound on the page cache, if there is one.
+    /// Returns the page cache limit, if there is one.
     pub const fn page_cache(&self) -> Option<&Arc<PageCacheBound>> {
         self.page_cache.as_ref()
     }
 
-    /// What this broker's leaders ask the controller for.
+    /// Returns the queue of ISR changes for the controller.
     pub const fn proposals(&self) -> &Arc<IsrProposals> {
         &self.proposals
     }
 
-    /// The copies of replicas that move to another directory.
+    /// Returns the future replicas.
     pub const fn futures(&self) -> &Futures {
         &self.futures
     }
 
-    /// The log directories.
+    /// Returns the log directories.
     pub const fn dirs(&self) -> &LogDirs {
         &self.dirs
     }
 
-    /// The partition by its topic's name.
+    /// Looks up a partition by topic name.
     ///
     /// # Errors
     /// UNKNOWN_TOPIC_OR_PARTITION.
@@ -165,10 +167,10 @@ impl Replicas {
         slot(slots, partition).ok_or(ErrorCode::UnknownTopicOrPartition)
     }
 
-    /// The partition by its topic's id.
+    /// Looks up a partition by topic id.
     ///
     /// # Errors
-    /// UNKNOWN_TOPIC_ID, or UNKNOWN_TOPIC_OR_PARTITION when the topic has no such partition.
+    /// UNKNOWN_TOPIC_ID, or UNKNOWN_TOPIC_OR_PARTITION if the topic has no such partition.
     pub fn by_id(&self, topic: Uuid, partition: PartitionId) -> Result<Arc<Partition>, ErrorCode> {
         let index = self.index.read();
         let name = index.names.get(&topic).ok_or(ErrorCode::UnknownTopicId)?;
@@ -176,19 +178,19 @@ impl Replicas {
         slot(slots, partition).ok_or(ErrorCode::UnknownTopicOrPartition)
     }
 
-    /// Every partition. A copy: callers may take their time.
+    /// Returns a snapshot of all partitions, which callers can use without holding a lock.
     pub fn all(&self) -> Vec<Arc<Partition>> {
         let index = self.index.read();
         index.by_name.values().flat_map(|(_, slots)| slots.iter().flatten().cloned()).collect()
     }
 
-    /// Every partition of one topic.
+    /// Returns all partitions of a topic.
     pub fn of_topic(&self, topic: &str) -> Vec<Arc<Partition>> {
         let index = self.index.read();
         index.by_name.get(topic).map(|(_, slots)| slots.iter().flatten().cloned().collect()).unwrap_or_default()
     }
 
-    /// Creates or updates a partition as the metadata says.
+    /// Creates or updates a partition from its metadata.
     pub fn place(&self, placement: Placement) {
         let name = placement.name.clone();
         if let Err(fault) = self.try_place(placement) {
@@ -203,13 +205,14 @@ impl Replicas {
             if !is_given_up || !self.is_beyond_reach(&existing, directory) {
                 return existing.assign(assignment);
             }
-            warn!(partition = %name, "the replica begins anew in another directory: its own failed, and its records were given up");
+            warn!(partition = %name, "recreating the replica with an empty log in another directory: its log directory failed and its \
+                 records were declared lost");
             lost_end = existing.last_end();
             self.remove(topic_id, name.partition, false);
         }
         self.wait_for_leaving(&name);
         let Some(dir) = self.dir_for(&name, topic_id, directory) else {
-            warn!(partition = %name, "the replica is out of service: its log directory is not there");
+            warn!(partition = %name, "the replica is offline because its log directory is not available");
             return Ok(());
         };
         let (spec, high_watermark) = dir.checkpointed(&name);
@@ -217,7 +220,8 @@ impl Replicas {
         let presence = if is_on_disk {
             LogPresence::OnDisk(Unopened { spec, high_watermark })
         } else {
-            // Any entries belong to an earlier topic of that name, or to a copy that is dealt with when the start ends.
+            // Any entries belong to an earlier topic with this name, or to a future log that is handled at the end of
+            // startup.
             if dir.future(&name).is_none() {
                 self.forget_checkpoints(dir, &name);
             }
@@ -239,7 +243,7 @@ impl Replicas {
         Ok(())
     }
 
-    /// Whether a log lies in a directory that failed, and the controller names another one that is well, or leaves the
+    /// Returns whether the log is in a failed directory, and the controller has assigned an online one or left the
     /// choice to this broker.
     fn is_beyond_reach(&self, partition: &Partition, named: Option<Uuid>) -> bool {
         let has_place = match named {
@@ -251,14 +255,14 @@ impl Replicas {
             && self.futures.of(partition.replica_key()).is_none()
     }
 
-    /// Leaves a log to those who open logs, also one that they found broken before.
+    /// Queues a log for the recovery threads. This may be a log that they failed to open before.
     pub fn open_later(&self, partition: Arc<Partition>) {
         self.unopened.lock().push(partition);
         self.has_unopened.store(true, Ordering::Release);
     }
 
-    /// Opens the logs that nobody asked for yet, until none is left or `stop` says so, and tells of each that is broken.
-    /// Many threads may do it at once.
+    /// Opens queued logs until none is left or `stop` returns `true`, and calls `on_broken` for each broken one.
+    /// Several threads may call this concurrently.
     pub fn open_waiting(&self, stop: impl Fn() -> bool, on_broken: impl Fn(&Arc<Partition>)) {
         while !stop() {
             let Some(partition) = self.unopened.lock().pop() else { return };
@@ -269,20 +273,20 @@ impl Replicas {
         }
     }
 
-    /// Opens the log of a partition now. A fault of the disk takes its directory out of service.
+    /// Opens a partition's log now. A disk failure takes its directory offline.
     pub fn ensure_open(&self, partition: &Partition) {
         if partition.check_online() == Err(ErrorCode::KafkaStorageError) {
             self.partition_failed(partition);
         }
     }
 
-    /// Whether logs came to wait since this was asked last.
+    /// Returns whether logs were queued for opening since the last call.
     pub fn take_has_unopened(&self) -> bool {
         self.has_unopened.swap(false, Ordering::AcqRel)
     }
 
-    /// Says that every partition is there that this broker held before: what the checkpoints say of others is
-    /// forgotten, and from now on what they say of one that goes.
+    /// Marks the end of startup, when all of this broker's partitions are known. Removes the checkpoint entries of
+    /// other partitions. From now on, removing a partition also removes its entries.
     pub fn started(&self) {
         self.has_started.store(true, Ordering::Release);
         for dir in self.dirs.iter() {
@@ -291,26 +295,26 @@ impl Replicas {
         self.bury_orphaned_copies();
     }
 
-    /// Whether that was said.
+    /// Returns whether [`Replicas::started`] was called.
     pub fn has_started(&self) -> bool {
         self.has_started.load(Ordering::Acquire)
     }
 
     fn insert(&self, partition: Arc<Partition>) {
         for replaced in self.index_it(partition).into_iter().flatten() {
-            // Whoever still holds it must not take the new one's directory for its own.
+            // Code that still holds the old partition must not use the new partition's directory.
             replaced.go_offline_with(ErrorCode::UnknownTopicOrPartition);
         }
     }
 
-    /// Gives the partitions of an earlier topic of that name, which are found no more.
+    /// Adds a partition to the index. Returns the partitions of an earlier topic with the same name, which it replaces.
     fn index_it(&self, partition: Arc<Partition>) -> TopicSlots {
         let mut index = self.index.write();
         let name = partition.name().clone();
         index.names.insert(partition.topic_id(), name.topic.clone());
         let (id, slots) = index.by_name.entry(name.topic).or_insert_with(|| (partition.topic_id(), Vec::new()));
         let earlier = std::mem::replace(id, partition.topic_id());
-        // The topic was deleted and made again between two images.
+        // The topic was deleted and recreated between two metadata images.
         let replaced = if earlier == *id { TopicSlots::new() } else { std::mem::take(slots) };
         let at = name.partition as usize;
         if slots.len() <= at {
@@ -323,30 +327,30 @@ impl Replicas {
         replaced
     }
 
-    /// Gives every partition of a topic new settings.
+    /// Applies a new config to all partitions of a topic.
     pub fn configure(&self, topic: &str, config: &Arc<PartitionConfig>) {
         for partition in self.of_topic(topic) {
             partition.configure(Arc::clone(config));
         }
     }
 
-    /// The ids of directories that failed since the start: what heartbeats tell the controller, which then has other
-    /// replicas lead what lies in them (KIP-858).
+    /// Returns the ids of the directories that have failed since startup. Heartbeats report them to the controller,
+    /// which then moves leadership to other replicas (KIP-858).
     pub fn failed_dirs(&self) -> Vec<Uuid> {
         self.dirs.iter().filter(|dir| dir.is_offline()).map(LogDir::id).collect()
     }
 
-    /// The ids of directories that take no new replicas, for heartbeats as well (KIP-1066).
+    /// Returns the ids of the cordoned directories, which heartbeats also report (KIP-1066).
     pub fn cordoned_dirs(&self) -> Vec<Uuid> {
         self.dirs.iter().filter(|dir| dir.is_cordoned()).map(LogDir::id).collect()
     }
 
-    /// Resolves when a directory fails, or failed since this was asked last.
+    /// Resolves when a directory fails, or immediately if one has failed since the last call.
     pub async fn wait_for_failed_dir(&self) {
         self.dir_failed.notified().await;
     }
 
-    /// Takes a whole directory out of service when a fault says so.
+    /// Handles an error in a log directory: marks its disk as full, or takes the directory offline after an I/O error.
     pub fn judge_fault(&self, dir: &LogDir, fault: &LogError) {
         if fault.is_full() {
             return dir.room().ran_out(dir.path());
@@ -356,8 +360,8 @@ impl Replicas {
         }
     }
 
-    /// Takes the directory of a partition out of service after a fault on it. One that only lacks room goes on; one that was deleted while somebody still
-    /// had to do with it refuses as a failed one does, and says nothing of the directory; nor does one with a damaged log.
+    /// Takes a partition's directory offline after the partition failed. Does nothing if the disk is only full, if the
+    /// partition was deleted while in use, or if its log is corrupt, because none of these is a disk failure.
     pub fn partition_failed(&self, partition: &Partition) {
         if partition.is_offline()
             && !partition.is_gone()

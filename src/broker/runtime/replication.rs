@@ -1,20 +1,22 @@
-//! Data replication at work: fetchers that follow other brokers' partitions, and the way of in-sync sets to the
-//! controller. What to do is decided in `state::partition` and `state::replication`.
+//! Data replication: the replica fetchers, and sending ISR changes to the controller. The decisions are made in
+//! `state::partition` and `state::replication`.
 //!
-//! [`Replication`] is told by [`Replication::follow`] and [`Replication::leave`] what this broker follows, as the metadata
-//! says. From [`Replication::start`] on, `num.replica.fetchers` tasks for each leader fetch it: one connection and one
-//! fetch session each. [`isr::run`] is the task that speaks to the controller.
+//! [`Replication::follow`] and [`Replication::leave`] set the partitions that this broker follows, according to the
+//! metadata. After [`Replication::start`], `num.replica.fetchers` tasks per leader fetch them, each with one connection
+//! and one fetch session. [`isr::run`] is the task that sends AlterPartition requests.
 //!
-//! The whole way: `runtime/broker.apply` tells `runtime/replication` whom to follow → a fetcher for each leader asks
-//! for all its partitions in one fetch session (`state/replication/session`) → at the leader `api/fetch` is the
-//! consumers' path, but that `runtime/partition.read` notes how far the follower is: `state/partition` moves the high
-//! watermark, and may propose another in-sync set, which `runtime/replication/isr` takes to the controller. Back at the
-//! follower `state/replication` says what the answer means: append (CRCs are checked again, outside of the lock), cut
-//! the log where the two part, or ask where the leader's begins. Neither side goes through the thousands of partitions
-//! that a session may have: partitions put their places into its `runtime/session_changes` when they move, the fetcher
-//! keeps a list of the lines that did, and everything is gone through twice a second at most. A waiting fetch is woken
-//! by records, and 5 ms after a high watermark that its follower does not know; a fetcher that is given a new partition
-//! does not wait for the fetch that is under way.
+//! A fetcher requests all its partitions in one fetch session (`state/replication/session`). On the leader, `api/fetch`
+//! handles it like a consumer fetch, except that `Partition::read` also records the follower's position.
+//! `state/partition` then advances the high watermark and may propose a new ISR, which `runtime/replication/isr` sends
+//! to the controller. On the follower, `state/replication` decides what to do with the response: append (CRCs are
+//! validated again, outside the lock), truncate to the diverging offset, or request the leader's log start offset.
+//!
+//! A session may have thousands of partitions, so neither side scans them on each fetch. On the leader, partitions add
+//! their slots to `runtime/session_changes` when they change. The fetcher keeps a list of changed partitions. A full
+//! scan happens at most twice a second.
+//!
+//! A waiting fetch is woken by new records, or 5 ms after a high watermark change that its follower has not seen. A
+//! fetcher that is given a new partition does not wait for its in-flight fetch.
 
 mod fetcher;
 pub mod isr;
@@ -40,12 +42,12 @@ use logbus_model::{BrokerId, LeaderEpoch, TimestampMs, java_string_hash};
 use logbus_state::metadata::{ConfigResource, MetadataImage};
 use logbus_state::replication::{ReplicaKey, Throttle};
 
-/// How this broker follows others.
+/// The config of the replica fetchers.
 #[derive(Clone, Debug)]
 pub struct ReplicationSettings {
-    /// This broker.
+    /// The id of this broker.
     pub me: BrokerId,
-    /// The listener by which brokers reach each other.
+    /// The inter-broker listener name.
     pub listener: String,
     /// `num.replica.fetchers`.
     pub fetchers: usize,
@@ -59,12 +61,12 @@ pub struct ReplicationSettings {
     pub partition_max_bytes: i32,
     /// `replica.fetch.backoff.ms`.
     pub backoff_ms: i64,
-    /// `replica.socket.timeout.ms`, with the time that a fetch waits at the leader on top.
+    /// `replica.socket.timeout.ms` plus the maximum fetch wait on the leader.
     pub socket_timeout: Duration,
 }
 
 impl ReplicationSettings {
-    /// What a broker's settings say.
+    /// Reads the settings from the broker config.
     pub fn from_config(config: &BrokerConfig) -> ReplicationSettings {
         let wait_max_ms = config.replica_fetch_wait_max_ms();
         let timeout = i64::from(config.replica_socket_timeout_ms()) + i64::from(wait_max_ms);
@@ -82,14 +84,14 @@ impl ReplicationSettings {
     }
 }
 
-/// What is followed, and by whom.
+/// The followed partitions and their fetchers.
 #[derive(Debug, Default)]
 struct Desk {
-    /// Whom this broker follows in each partition, and in which term.
+    /// The leader and leader epoch of each followed partition.
     followed: HashMap<ReplicaKey, Following>,
-    /// `num.replica.fetchers`, as it is in force.
+    /// The current value of `num.replica.fetchers`.
     fetchers_each: usize,
-    /// A task for each leader and number, once started.
+    /// The fetcher tasks, by leader and fetcher id.
     fetchers: HashMap<(BrokerId, usize), (mpsc::UnboundedSender<Command>, JoinHandle<()>)>,
     started: bool,
     stopped: bool,
@@ -102,7 +104,7 @@ struct Following {
     partition: Arc<Partition>,
 }
 
-/// The partitions that this broker follows.
+/// Manages the replica fetchers for the partitions that this broker follows.
 #[derive(Debug)]
 pub struct Replication {
     settings: Arc<ReplicationSettings>,
@@ -112,7 +114,7 @@ pub struct Replication {
     throttles: Arc<Throttles>,
 }
 
-/// The bounds on what replication may move for replicas that are not in sync (KIP-73).
+/// Replication throttles, which apply to replicas outside the ISR (KIP-73).
 #[derive(Debug, Default)]
 pub struct Throttles {
     /// `leader.replication.throttled.rate`.
@@ -122,7 +124,7 @@ pub struct Throttles {
 }
 
 impl Replication {
-    /// Follows nothing yet.
+    /// Creates a manager that follows no partitions yet.
     pub fn new(
         settings: ReplicationSettings,
         replicas: Arc<Replicas>,
@@ -133,7 +135,7 @@ impl Replication {
         Arc::new(Replication { settings: Arc::new(settings), replicas, metadata, desk, throttles })
     }
 
-    /// Spreads what is followed over another number of fetchers for each leader.
+    /// Changes the number of fetchers per leader and redistributes the partitions.
     pub fn set_fetchers(&self, fetchers: usize) {
         let mut desk = self.desk.lock();
         if fetchers == 0 || fetchers == desk.fetchers_each {
@@ -151,7 +153,7 @@ impl Replication {
         }
     }
 
-    /// Follows `leader` in a term, from the end of the own log. Does nothing if it does so already.
+    /// Follows `leader` in `epoch`, from the local log end offset. Does nothing if it already does.
     pub fn follow(&self, partition: &Arc<Partition>, leader: BrokerId, epoch: LeaderEpoch) {
         let key = partition.replica_key();
         let mut desk = self.desk.lock();
@@ -159,7 +161,7 @@ impl Replication {
             return;
         }
         if desk.followed.get(&key).is_some_and(|now| now.epoch > epoch) {
-            // Whoever says so is late.
+            // The caller's leader epoch is stale.
             return;
         }
         let following = Following { leader, epoch, partition: Arc::clone(partition) };
@@ -173,7 +175,7 @@ impl Replication {
         }
     }
 
-    /// Follows nobody in a partition: this broker leads it, nobody does, or it is gone.
+    /// Stops following a partition, because this broker leads it, it has no leader, or it was removed.
     pub fn leave(&self, key: ReplicaKey) {
         let mut desk = self.desk.lock();
         if let Some(before) = desk.followed.remove(&key) {
@@ -181,8 +183,10 @@ impl Replication {
         }
     }
 
-    /// Begins to fetch. Not before this broker is registered: leaders know their followers by the epoch of that, and an
-    /// earlier life of this broker may have had more in its log (KIP-903). Needs a runtime.
+    /// Starts the fetchers. Requires a Tokio runtime.
+    ///
+    /// Call it only after this broker has registered. Leaders identify followers by their broker epoch, and an earlier
+    /// incarnation of this broker may have had a longer log (KIP-903).
     pub fn start(&self) {
         let mut desk = self.desk.lock();
         desk.started = true;
@@ -192,7 +196,7 @@ impl Replication {
         }
     }
 
-    /// Ends the fetches, and waits until nothing is appended any more.
+    /// Stops the fetchers and waits until they no longer append.
     pub async fn shutdown(&self) {
         let fetchers = {
             let mut desk = self.desk.lock();
@@ -201,18 +205,18 @@ impl Replication {
             std::mem::take(&mut desk.fetchers)
         };
         for (_, (_, task)) in fetchers {
-            // It stops where it waits for somebody: never between an append and what belongs to it.
+            // The task stops only at an await point, never between an append and its bookkeeping.
             task.abort();
             let _ = task.await;
         }
     }
 
-    /// The bounds in force.
+    /// Returns the replication throttles.
     pub const fn throttles(&self) -> &Arc<Throttles> {
         &self.throttles
     }
 
-    /// Puts the bounds in force that the image says, for this broker or for all.
+    /// Applies the throttle rates from the metadata image: this broker's config, or else the cluster-wide default.
     pub fn configure(&self, image: &MetadataImage) {
         let now = TimestampMs::steady();
         for (name, throttle) in [
@@ -225,7 +229,7 @@ impl Replication {
         }
     }
 
-    /// How many partitions this broker follows.
+    /// Returns the number of partitions that this broker follows.
     pub fn followed(&self) -> usize {
         self.desk.lock().followed.len()
     }
@@ -237,7 +241,7 @@ impl Replication {
             None => Command::Leave(partition.replica_key()),
         };
         if let Some((commands, _)) = desk.fetchers.get(&(leader, number)) {
-            // A task that is gone has lost its runtime; so will this one.
+            // The task only ends early if the runtime is shutting down.
             let _ = commands.send(command);
         } else if epoch.is_some() {
             let (commands, queue) = mpsc::unbounded_channel();
@@ -251,7 +255,7 @@ impl Replication {
     }
 }
 
-/// Which of a leader's fetchers has a partition (`AbstractFetcherManager.getFetcherId`).
+/// Returns the id of the fetcher for a partition (`AbstractFetcherManager.getFetcherId`).
 fn fetcher_of(partition: &Partition, fetchers: usize) -> usize {
     let name = partition.name();
     let hash = java_string_hash(name.topic.as_str()).wrapping_mul(31).wrapping_add(name.partition);

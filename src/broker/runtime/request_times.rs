@@ -1,4 +1,4 @@
-//! How long requests take, by API, and what of it was waiting.
+//! Request latency by API, split into queue, local, remote and send time.
 
 use std::sync::OnceLock;
 use std::time::Duration;
@@ -6,20 +6,20 @@ use std::time::Duration;
 use super::durations::{Durations, Spread};
 use logbus_wire::api::ApiKey;
 
-/// The parts of the time from the arrival of a request's last byte to the departure of its answer.
+/// The phases of a request, from the arrival of its last byte until its response is sent.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct RequestTime {
-    /// Until its turn came.
+    /// Time spent waiting to be dispatched.
     pub queue: Duration,
-    /// Until it was answered, or had to wait for others.
+    /// Time spent processing, until the response was ready or the request began to wait.
     pub local: Duration,
-    /// While it waited: for replicas, for records, for a coordinator.
+    /// Time spent waiting for replicas, records or a coordinator.
     pub remote: Duration,
-    /// Until the answer was with the operating system.
+    /// Time until the response was handed to the operating system.
     pub send: Duration,
 }
 
-/// The times of one API's requests.
+/// The latency histograms of one API.
 #[derive(Debug, Default)]
 struct Times {
     queue: Durations,
@@ -29,7 +29,7 @@ struct Times {
     total: Durations,
 }
 
-/// A thread's times, by API key; those that nobody asks take no memory.
+/// One thread's histograms, by API key. They are allocated on an API's first request.
 #[derive(Debug)]
 pub(super) struct RequestTimes<const KEYS: usize>([OnceLock<Box<Times>>; KEYS]);
 
@@ -43,7 +43,7 @@ impl<const KEYS: usize> RequestTimes<KEYS> {
     pub(super) fn add(&self, api: i16, time: RequestTime) {
         let Some(times) = usize::try_from(api).ok().and_then(|api| self.0.get(api)) else { return };
         let times = times.get_or_init(Box::default);
-        // Most wait for nobody: their zeros are counted when somebody looks.
+        // Most requests do not wait. Their zeros are added when a snapshot is taken.
         if !time.queue.is_zero() {
             times.queue.add(time.queue);
         }
@@ -68,7 +68,7 @@ impl<const KEYS: usize> RequestTimes<KEYS> {
     }
 }
 
-/// What was read of the times of one API's requests; the parts are those of [`RequestTime`].
+/// A snapshot of one API's request times. The phases are those of [`RequestTime`].
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 #[allow(missing_docs)]
 pub struct RequestSpread {
@@ -80,7 +80,7 @@ pub struct RequestSpread {
 }
 
 impl RequestSpread {
-    /// What came after an earlier reading.
+    /// Returns the samples recorded since an earlier snapshot.
     #[must_use]
     pub fn since(&self, earlier: &RequestSpread) -> RequestSpread {
         RequestSpread {

@@ -1,7 +1,8 @@
-//! Encoded answers that many clients ask for in the same words, kept as long as what they were made from stands.
+//! Cache of encoded responses to requests that many clients send identically. An entry is valid until the metadata
+//! changes.
 //!
-//! A thousand clients that refresh ten thousand partitions then share one encoding. The key is the request itself, so
-//! that a hit is not even decoded.
+//! A thousand clients that refresh ten thousand partitions then share one encoding. The key is the raw request, so a
+//! hit does not even decode it.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -14,28 +15,28 @@ use logbus_model::BrokerId;
 use logbus_state::metadata::LogPosition;
 use logbus_wire::api::ApiKey;
 
-/// Bytes that all kept answers and their keys may have together.
+/// Maximum total size of the cached responses and their keys, in bytes.
 const MOST_BYTES: usize = 16 << 20;
 
-/// What an answer was made from. Another image, or another leader of the quorum, and it counts no longer.
+/// The metadata that a response was built from. A new image or a new quorum leader invalidates the response.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Default)]
 pub struct Stamp {
-    /// How far the image had come.
+    /// The position of the metadata image.
     pub image: LogPosition,
-    /// The leader of the quorum, which is not in the image.
+    /// The quorum leader, which is not part of the image.
     pub controller: Option<BrokerId>,
 }
 
-/// A request, as far as its answer depends on it.
+/// The parts of a request that determine its response.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Question {
     /// The API.
     pub api: ApiKey,
-    /// Its version.
+    /// The API version.
     pub version: i16,
-    /// The listener it came through.
+    /// The listener that received the request.
     pub listener: Arc<str>,
-    /// Its body, undecoded.
+    /// The undecoded request body.
     pub body: Bytes,
 }
 
@@ -46,20 +47,21 @@ struct Kept {
     bytes: usize,
 }
 
-/// The kept answers, all of one stamp.
+/// The cached responses, which all have the same [`Stamp`].
 #[derive(Debug, Default)]
 pub struct ResponseCache {
     kept: Mutex<Kept>,
 }
 
 impl ResponseCache {
-    /// The body of the answer, if one is kept that was made from the same.
+    /// Returns the cached response body for this request and stamp, if there is one.
     pub fn get(&self, stamp: Stamp, question: &Question) -> Option<Bytes> {
         let kept = self.kept.lock();
         if kept.stamp == stamp { kept.answers.get(question).cloned() } else { None }
     }
 
-    /// Keeps an answer that was made from what `stamp` says. Answers of another stamp go; an older one is not kept.
+    /// Caches a response that was built from `stamp`. A new stamp clears the cache. A response from an older image is
+    /// not cached.
     pub fn put(&self, stamp: Stamp, question: &Question, answer: Bytes) {
         let size = question.body.len() + answer.len();
         let mut kept = self.kept.lock();
@@ -73,10 +75,10 @@ impl ResponseCache {
             return;
         }
         if kept.bytes + size > MOST_BYTES {
-            // Rather than to know which are asked for most: these come again soon.
+            // Clear everything instead of tracking usage. Popular requests are cached again quickly.
             *kept = Kept { stamp, ..Kept::default() };
         }
-        // The request's bytes are part of a receive buffer, which must not live as long.
+        // Copy the body, so that the key does not keep a receive buffer alive.
         let question = Question { body: Bytes::copy_from_slice(&question.body), ..question.clone() };
         if kept.answers.insert(question, answer).is_none() {
             kept.bytes += size;
@@ -99,7 +101,7 @@ mod tests {
     }
 
     #[test]
-    fn an_answer_counts_for_the_same_question_from_the_same_image_only() {
+    fn hits_only_for_the_same_request_and_image() {
         let cache = ResponseCache::default();
         let asked = question(12, "A", b"all");
         cache.put(stamp(5, 1, 1), &asked, Bytes::from_static(b"answer"));
@@ -113,7 +115,7 @@ mod tests {
     }
 
     #[test]
-    fn an_answer_from_an_older_image_does_not_come_back() {
+    fn does_not_cache_a_response_from_an_older_image() {
         let cache = ResponseCache::default();
         let asked = question(12, "A", b"all");
         cache.put(stamp(5, 1, 1), &asked, Bytes::from_static(b"new"));
@@ -121,7 +123,7 @@ mod tests {
         assert_eq!(cache.get(stamp(4, 1, 1), &asked), None);
         assert_eq!(cache.get(stamp(5, 1, 1), &asked).as_deref(), Some(&b"new"[..]));
         cache.put(stamp(6, 1, 1), &question(12, "A", b"one"), Bytes::new());
-        assert_eq!(cache.get(stamp(5, 1, 1), &asked), None, "a newer image lets go of all");
+        assert_eq!(cache.get(stamp(5, 1, 1), &asked), None, "a newer image clears the cache");
     }
 
     #[test]

@@ -1,10 +1,10 @@
-//! What changed for a follower's fetch session since it was last looked at. Partitions put their places in; the fetch that
-//! waits takes them out, so that it need not ask thousands of partitions for the one that moved.
+//! Tracks which partitions of a follower's fetch session have changed. Partitions add their slots and the waiting fetch
+//! takes them, so it does not have to scan thousands of partitions for the one that changed.
 
 use parking_lot::Mutex;
 use tokio::sync::Notify;
 
-/// The places of a session that changed.
+/// The changed slots of a fetch session.
 #[derive(Debug, Default)]
 pub struct SessionChanges {
     changed: Mutex<Changed>,
@@ -14,12 +14,12 @@ pub struct SessionChanges {
 #[derive(Debug, Default)]
 struct Changed {
     slots: Vec<usize>,
-    /// By slot, whether it is in the list.
+    /// Whether each slot is in `slots`.
     listed: Vec<bool>,
 }
 
 impl SessionChanges {
-    /// Notes that a place changed, and wakes who waits.
+    /// Marks a slot as changed and wakes the waiting fetch.
     pub fn put(&self, slot: usize) {
         let mut changed = self.changed.lock();
         if changed.listed.len() <= slot {
@@ -36,7 +36,7 @@ impl SessionChanges {
         }
     }
 
-    /// Takes out what changed, each place once.
+    /// Takes the changed slots, without duplicates.
     pub fn take(&self) -> Vec<usize> {
         let mut changed = self.changed.lock();
         let slots = std::mem::take(&mut changed.slots);
@@ -44,7 +44,7 @@ impl SessionChanges {
         slots
     }
 
-    /// Resolves when something changed, perhaps also when that was taken out already.
+    /// Resolves after a change. It may also resolve for a change that was already taken.
     pub async fn wait(&self) {
         self.woken.notified().await;
     }
@@ -55,7 +55,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn each_place_comes_out_once_and_wakes_who_waits() {
+    async fn returns_each_slot_once_and_wakes_the_waiter() {
         let session_changes = SessionChanges::default();
         for slot in [4, 2, 4] {
             session_changes.put(slot);

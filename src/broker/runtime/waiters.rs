@@ -1,5 +1,5 @@
-//! Waiting for a partition to move: fetches that want bytes, followers that want to know what is committed, produces
-//! that want the high watermark.
+//! Requests that wait on a partition, like Kafka's purgatory: fetches wait for bytes, followers for a new high
+//! watermark, and produce requests for their commit.
 
 use std::ops::Deref;
 use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};
@@ -21,7 +21,7 @@ pub struct FetchWaiter {
 }
 
 impl FetchWaiter {
-    /// A wait for `missing` more bytes.
+    /// Creates a waiter that needs `missing` more bytes.
     pub fn new(missing: i64) -> Arc<FetchWaiter> {
         Arc::new(FetchWaiter {
             missing: AtomicI64::new(missing.max(1)),
@@ -32,14 +32,14 @@ impl FetchWaiter {
         })
     }
 
-    /// Counts new readable bytes, and wakes the fetch when they suffice.
+    /// Counts new readable bytes, and wakes the fetch when there are enough.
     pub fn arrived(&self, bytes: i64) {
         if self.missing.fetch_sub(bytes, Ordering::AcqRel) <= bytes {
             self.wake();
         }
     }
 
-    /// Wakes the fetch whatever it has: its partition moved, failed or changed hands.
+    /// Wakes the fetch regardless of its bytes, because its partition changed, failed or has a new leader.
     pub fn wake(&self) {
         if !self.done.swap(true, Ordering::AcqRel) {
             self.woken.notify_one();
@@ -51,14 +51,14 @@ impl FetchWaiter {
         self.woken.notified().await;
     }
 
-    /// Tells a follower that there is a high watermark it does not know.
+    /// Notifies a follower's fetch of a new high watermark.
     pub fn tell(&self) {
         if !self.has_news.swap(true, Ordering::AcqRel) {
             self.told.notify_one();
         }
     }
 
-    /// Resolves when told.
+    /// Resolves when there is a new high watermark.
     pub async fn wait_for_news(&self) {
         self.told.notified().await;
     }
@@ -68,12 +68,13 @@ impl FetchWaiter {
     }
 }
 
-/// The fetch behind a waiter. When it goes, as it does with a client that hangs up, partitions forget the waiter.
+/// The fetch's handle to its waiter. When it is dropped, for example on a client disconnect, partitions discard the
+/// waiter.
 #[derive(Debug)]
 pub struct WaitingFetch(Arc<FetchWaiter>);
 
 impl WaitingFetch {
-    /// A wait for `missing` more bytes.
+    /// Creates a waiter that needs `missing` more bytes.
     pub fn new(missing: i64) -> WaitingFetch {
         WaitingFetch(FetchWaiter::new(missing))
     }
@@ -93,37 +94,37 @@ impl Drop for WaitingFetch {
     }
 }
 
-/// Those who wait on one partition. One pointer until the first one waits.
+/// The waiters of one partition. The lists are allocated for the first waiter.
 #[derive(Debug, Default)]
 pub struct Waiters(Option<Box<Lists>>);
 
 #[derive(Debug, Default)]
 struct Lists {
     fetches: Vec<Arc<FetchWaiter>>,
-    /// Followers' fetches without a session: they want whatever the log has.
+    /// Follower fetches without a session. Any append wakes them.
     followers: Vec<Arc<FetchWaiter>>,
-    /// Followers' sessions, and the partition's place in each: they stay, and are told of everything that moves.
+    /// Follower sessions, with the partition's slot in each. They stay registered and are notified of every change.
     watchers: Vec<(Weak<SessionChanges>, usize)>,
     commits: Vec<Waiting>,
     syncs: Vec<Waiting>,
 }
 
-/// Someone who waits for the log to be safe up to an offset.
+/// A waiter for the log to be committed or durable up to an offset.
 type Waiting = (Offset, oneshot::Sender<Result<(), ErrorCode>>);
 
-/// What an append's answer waits for.
+/// Resolves when an append is committed or durable.
 pub type Settled = oneshot::Receiver<Result<(), ErrorCode>>;
 
-/// Appends that are durable now; telling them wakes tasks, so it is done without the partition's lock.
+/// Appends that have become durable. Completing them wakes tasks, so it is done outside the partition lock.
 #[derive(Debug, Default)]
 #[must_use]
 pub struct Durable(Vec<Waiting>);
 
 impl Durable {
-    /// Tells them.
+    /// Completes the appends.
     pub fn tell(self) {
         for (_, done) in self.0 {
-            // A dropped receiver is a client that left; nothing to tell it.
+            // The receiver is dropped if the client has disconnected.
             let _ = done.send(Ok(()));
         }
     }
@@ -134,7 +135,7 @@ impl Waiters {
         self.0.get_or_insert_default()
     }
 
-    /// Adds a fetch. Finished ones are dropped here, so that a quiet partition keeps only live ones.
+    /// Adds a fetch. Completed fetches are removed here, so that they do not accumulate on an idle partition.
     pub fn add_fetch(&mut self, waiter: Arc<FetchWaiter>) {
         let fetches = &mut self.made().fetches;
         fetches.retain(|w| !w.is_done());
@@ -148,7 +149,7 @@ impl Waiters {
         followers.push(waiter);
     }
 
-    /// Adds a follower's session, in which the partition has the place `slot`. Those that ended are dropped here.
+    /// Adds a follower's session, in which this partition has `slot`. Sessions that have ended are removed here.
     pub fn watch(&mut self, session_changes: &Arc<SessionChanges>, slot: usize) {
         let watchers = &mut self.made().watchers;
         watchers.retain(|(watcher, _)| watcher.strong_count() > 0 && watcher.as_ptr() != Arc::as_ptr(session_changes));
@@ -162,20 +163,20 @@ impl Waiters {
         receiver
     }
 
-    /// Adds an append that is answered once the log is durable up to `end`.
+    /// Adds an append that completes once the log is durable up to `end`.
     pub fn add_sync(&mut self, end: Offset) -> Settled {
         let (done, receiver) = oneshot::channel();
         self.made().syncs.push((end, done));
         receiver
     }
 
-    /// Takes out the appends that a sync up to `end` covered.
+    /// Removes and returns the appends that a sync up to `end` covered.
     pub fn durable(&mut self, end: Offset) -> Durable {
         let Some(lists) = &mut self.0 else { return Durable::default() };
         Durable(lists.syncs.extract_if(.., |(wanted, _)| *wanted <= end).collect())
     }
 
-    /// Tells fetches of new readable bytes.
+    /// Notifies fetches of new readable bytes.
     pub fn readable(&mut self, bytes: i64) {
         if let Some(lists) = &mut self.0
             && !lists.fetches.is_empty()
@@ -187,7 +188,7 @@ impl Waiters {
         }
     }
 
-    /// Wakes followers: there is more in the log.
+    /// Wakes followers after an append.
     pub fn log_grew(&mut self) {
         if let Some(lists) = &mut self.0 {
             lists.followers.drain(..).for_each(|waiter| waiter.wake());
@@ -195,14 +196,14 @@ impl Waiters {
         }
     }
 
-    /// Tells followers' sessions of what else an answer says: the log's start, for one.
+    /// Notifies follower sessions of another change that affects their response, such as the log start offset.
     pub fn tell_watchers(&self) {
         if let Some(lists) = &self.0 {
             lists.tell_watchers();
         }
     }
 
-    /// Tells followers that the high watermark moved.
+    /// Notifies followers that the high watermark advanced.
     pub fn high_watermark_moved(&mut self) {
         if let Some(lists) = &mut self.0 {
             lists.followers.retain(|waiter| !waiter.is_done());
@@ -211,7 +212,7 @@ impl Waiters {
         }
     }
 
-    /// Wakes every fetch: the log was cut, or another term began.
+    /// Wakes all fetches, after a truncation or a leader epoch change.
     pub fn wake_fetches(&mut self) {
         if let Some(lists) = &mut self.0 {
             lists.fetches.drain(..).chain(lists.followers.drain(..)).for_each(|waiter| waiter.wake());
@@ -219,13 +220,13 @@ impl Waiters {
         }
     }
 
-    /// Answers the appends that the high watermark has passed.
+    /// Completes the appends that the high watermark has reached.
     pub fn committed(&mut self, high_watermark: Offset, outcome: Result<(), ErrorCode>) {
         let Some(Lists { commits, .. }) = self.0.as_deref_mut() else { return };
         let mut i = 0;
         while i < commits.len() {
             if commits[i].0 <= high_watermark {
-                // A dropped receiver is a client that left; nothing to tell it.
+                // The receiver is dropped if the client has disconnected.
                 let _ = commits.swap_remove(i).1.send(outcome);
             } else {
                 i += 1;
@@ -233,10 +234,10 @@ impl Waiters {
         }
     }
 
-    /// Ends every wait: the partition changed hands, was deleted, or its disk failed.
+    /// Fails all waiters, after a leader change, a deletion or a disk failure.
     pub fn fail(&mut self, error: ErrorCode) {
         let Some(lists) = self.0.take() else { return };
-        // They are answered with an error, and watch anew what they still want then.
+        // The sessions get an error response, and subscribe again if they still fetch the partition.
         lists.tell_watchers();
         for (_, done) in lists.commits.into_iter().chain(lists.syncs) {
             let _ = done.send(Err(error));
@@ -262,7 +263,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn a_fetch_wakes_when_enough_bytes_came() {
+    async fn fetch_wakes_when_enough_bytes_arrive() {
         let waiter = FetchWaiter::new(10);
         let mut waiters = Waiters::default();
         waiters.add_fetch(Arc::clone(&waiter));
@@ -274,7 +275,7 @@ mod tests {
     }
 
     #[test]
-    fn a_fetch_whose_client_hung_up_is_forgotten() {
+    fn drops_the_fetch_of_a_disconnected_client() {
         let mut waiters = Waiters::default();
         let [consumer, follower] = [WaitingFetch::new(1), WaitingFetch::new(1)];
         waiters.add_fetch(Arc::clone(&consumer.0));
@@ -286,12 +287,12 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_follower_is_woken_by_records_and_told_of_a_high_watermark() {
+    async fn follower_is_woken_by_records_and_notified_of_the_high_watermark() {
         let waiter = FetchWaiter::new(1);
         let mut waiters = Waiters::default();
         waiters.add_follower(Arc::clone(&waiter));
         waiters.readable(100);
-        assert!(!waiter.is_done(), "what consumers may read does not concern it");
+        assert!(!waiter.is_done(), "bytes readable by consumers do not wake a follower");
         waiters.high_watermark_moved();
         waiter.wait_for_news().await;
         assert!(!waiter.is_done());
@@ -301,7 +302,7 @@ mod tests {
     }
 
     #[test]
-    fn a_session_is_told_of_all_that_moves_until_it_ends() {
+    fn session_is_notified_of_every_change_until_it_ends() {
         let session_changes = Arc::new(SessionChanges::default());
         let mut waiters = Waiters::default();
         waiters.watch(&session_changes, 1);
@@ -315,19 +316,19 @@ mod tests {
         ];
         for told in moves {
             told(&mut waiters);
-            assert_eq!(session_changes.take(), [3], "its place changed, and it stays");
+            assert_eq!(session_changes.take(), [3], "the session stays registered with its new slot");
         }
         waiters.log_grew();
-        assert!(session_changes.take().is_empty(), "after an error it has to come again");
+        assert!(session_changes.take().is_empty(), "after an error, the session must subscribe again");
         waiters.watch(&session_changes, 3);
         drop(session_changes);
         waiters.log_grew();
         waiters.watch(&Arc::new(SessionChanges::default()), 0);
-        assert_eq!(waiters.made().watchers.len(), 1, "the one that ended is forgotten");
+        assert_eq!(waiters.made().watchers.len(), 1, "the ended session was removed");
     }
 
     #[tokio::test]
-    async fn appends_are_answered_in_one_pass_of_the_high_watermark() {
+    async fn high_watermark_completes_only_the_appends_it_reached() {
         let mut waiters = Waiters::default();
         let (first, second) = (waiters.add_commit(Offset(5)), waiters.add_commit(Offset(9)));
         waiters.committed(Offset(5), Ok(()));
@@ -337,7 +338,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_sync_answers_the_appends_below_its_end_and_no_other() {
+    async fn sync_completes_only_the_appends_it_covered() {
         let mut waiters = Waiters::default();
         let (first, second) = (waiters.add_sync(Offset(5)), waiters.add_sync(Offset(9)));
         waiters.durable(Offset(8)).tell();

@@ -1,4 +1,4 @@
-//! A few plain threads for work that waits for a disk, which an async worker must never do.
+//! A small thread pool for blocking disk work, which must not run on an async worker.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -6,7 +6,7 @@ use std::sync::Arc;
 use parking_lot::{Condvar, Mutex};
 use tracing::error;
 
-/// Threads that take jobs in the order they came. They start as work comes in, and end with their owner.
+/// Threads that run jobs in FIFO order. They start on demand and end when the pool is dropped.
 pub struct Workers<J> {
     threads: usize,
     shared: Arc<Shared<J>>,
@@ -32,14 +32,14 @@ impl<J> std::fmt::Debug for Workers<J> {
 }
 
 impl<J: Send + 'static> Workers<J> {
-    /// At most `threads` of them, each doing `work` for one job at a time.
+    /// Creates a pool of at most `threads` threads, which call `work` for each job.
     pub fn new(threads: usize, work: impl Fn(J) + Send + Sync + 'static) -> Workers<J> {
         let queue = Queue { jobs: VecDeque::new(), threads: 0, idle: 0, closed: false };
         let shared = Shared { queue: Mutex::new(queue), more: Condvar::new(), work: Box::new(work) };
         Workers { threads, shared: Arc::new(shared) }
     }
 
-    /// Hands over a job; threads that start for it bear `name`.
+    /// Queues a job. If a new thread is started for it, the thread is named `name`.
     pub fn submit(&self, name: &str, job: J) {
         let mut queue = self.shared.queue.lock();
         queue.jobs.push_back(job);
@@ -55,7 +55,7 @@ impl<J: Send + 'static> Workers<J> {
         error!(thread = name, error = %e, "cannot start a thread");
         let mut queue = self.shared.queue.lock();
         queue.threads -= 1;
-        // The threads that are there take the job. With none, waiting for the disk here is better than never.
+        // Existing threads will run the job. If there are none, blocking here is better than never running it.
         if queue.threads == 0 {
             while let Some(job) = queue.jobs.pop_front() {
                 drop(queue);
@@ -65,7 +65,7 @@ impl<J: Send + 'static> Workers<J> {
         }
     }
 
-    /// Jobs that no thread has taken yet.
+    /// Returns the number of jobs that are waiting for a thread.
     pub fn waiting(&self) -> usize {
         self.shared.queue.lock().jobs.len()
     }
@@ -106,7 +106,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn every_job_is_done_by_no_more_threads_than_allowed() {
+    fn runs_all_jobs_within_the_thread_limit() {
         let (done, results) = mpsc::channel();
         let workers = Workers::new(3, move |n: usize| {
             std::thread::yield_now();
@@ -119,13 +119,13 @@ mod tests {
     }
 
     #[test]
-    fn a_job_that_waits_keeps_no_other_from_being_done() {
+    fn blocked_job_does_not_block_the_others() {
         let (done, results) = mpsc::channel();
         let (release, released) = mpsc::channel::<()>();
         let released = Mutex::new(Some(released));
         let workers = Workers::new(2, move |n: usize| {
             if n == 0 {
-                let released = released.lock().take().expect("one such job");
+                let released = released.lock().take().expect("only one job blocks");
                 let _ = released.recv();
             }
             let _ = done.send(n);
@@ -137,13 +137,13 @@ mod tests {
     }
 
     #[test]
-    fn what_was_handed_over_is_done_even_when_the_owner_leaves() {
+    fn runs_queued_jobs_after_the_pool_is_dropped() {
         let (done, results) = mpsc::channel();
         let workers = Workers::new(1, move |n: usize| {
             let _ = done.send(n);
         });
         (0..50).for_each(|n| workers.submit("test", n));
         drop(workers);
-        assert_eq!(results.iter().count(), 50, "and the thread ends, which closes the channel");
+        assert_eq!(results.iter().count(), 50, "the thread ends, which closes the channel");
     }
 }

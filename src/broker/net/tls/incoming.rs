@@ -1,4 +1,4 @@
-//! What comes over TLS: records are read many at a time, and opened in the buffer that they were read into.
+//! The receiving side of TLS. Records are read in bulk and decrypted in place in the read buffer.
 
 use std::cell::RefCell;
 use std::io;
@@ -8,53 +8,53 @@ use tokio::net::TcpStream;
 
 use super::super::transport::read_some;
 
-/// The largest record with its header (RFC 5246, 6.2.3).
+/// Maximum size of a record, including its header (RFC 5246, 6.2.3).
 pub(super) const RECORD: usize = 5 + 16 * 1024 + 2048;
-/// Bytes of sealed records that are read at a time.
+/// Maximum number of encrypted bytes per read.
 const READ: usize = 256 * 1024;
 
 thread_local! {
-    /// A worker's buffer, which no connection needs between two turns.
+    /// Per-worker read buffer. No connection keeps data in it across an await.
     static BUFFER: RefCell<Vec<u8>> = const { RefCell::new(Vec::new()) };
 }
 
-/// What going through some records came to.
+/// The result of processing some records.
 #[derive(Default)]
 pub(super) struct Step {
-    /// Bytes that are used up.
+    /// Number of bytes consumed.
     pub(super) used: usize,
-    /// Whether there was data.
+    /// Whether application data was found.
     pub(super) came: bool,
-    /// Whether the client has said that it sends no more.
+    /// Whether the client sent `close_notify`.
     pub(super) ended: bool,
 }
 
-/// Who has the keys.
+/// Decrypts TLS records.
 pub(super) trait Opens {
-    /// Goes through records up to the next data, which `take` gets, or to their end.
+    /// Processes records until they end or application data is found, which is passed to `take`.
     fn open(&mut self, records: &mut [u8], take: impl FnMut(&[u8])) -> io::Result<Step>;
 }
 
-/// What came and waits. A connection that has nothing of it holds no memory for it.
+/// Buffered input. It holds no memory while it is empty.
 #[derive(Default)]
 pub(super) struct Incoming {
-    /// Records that are not opened.
+    /// Records that have not been decrypted yet.
     pub(super) sealed: BytesMut,
-    /// Whether a whole one may be among them.
+    /// Whether `ciphertext` may contain a complete record.
     pub(super) has_more: bool,
-    /// Data that there was no room for.
+    /// Decrypted data that did not fit into the caller's buffer.
     pub(super) opened: BytesMut,
-    /// Whether the client sends no more.
+    /// Whether the client has closed its side of the connection.
     pub(super) ended: bool,
 }
 
 impl Incoming {
-    /// Whether there is something to receive for which the socket has no event.
+    /// Returns whether input is available that no socket event will announce.
     pub(super) fn has_some(&self) -> bool {
         self.has_more || self.ended || !self.opened.is_empty()
     }
 
-    /// Takes what has come and fits; none where the client has ended the connection.
+    /// Receives as much data as fits into `buf`. Returns 0 if the client has closed the connection.
     pub(super) fn receive(
         &mut self,
         socket: &TcpStream,
@@ -77,7 +77,7 @@ impl Incoming {
         }
     }
 
-    /// Reads records, and opens them into `room`.
+    /// Reads records and decrypts them into `buf`.
     fn read(
         &mut self,
         socket: &TcpStream,
@@ -85,7 +85,7 @@ impl Incoming {
         buffer: &mut Vec<u8>,
         room: &mut impl BufMut,
     ) -> io::Result<()> {
-        // Data is shorter than its records: but for the end of a full buffer, what is read fits.
+        // Plaintext is shorter than its records, so everything read fits unless the caller's buffer is nearly full.
         let most = room.remaining_mut().clamp(RECORD, READ);
         buffer.resize(READ, 0);
         let mut end = self.sealed.len();

@@ -1,5 +1,5 @@
-//! TLS whose answers the kernel seals (kTLS): ranges of files go out by `sendfile`, without a copy through this process. What
-//! comes is opened here, as over any TLS: only from 6.14 on Linux takes the new keys that a client may change to.
+//! Kernel TLS (kTLS) for responses. File ranges are sent with `sendfile`, without a copy through user space. Requests
+//! are still decrypted in user space, because Linux supports key updates only from 6.14 and a client may send one.
 
 use std::future::Future;
 use std::io::{self, IoSlice};
@@ -22,27 +22,27 @@ use super::super::transport::Transport;
 use super::Secured;
 use super::incoming::{Incoming, Opens, Step};
 
-/// Bytes that one key may seal, as with Java's TLS (`jdk.tls.keyLimits`).
+/// Maximum number of bytes encrypted with one key, as in Java (`jdk.tls.keyLimits`).
 const MOST_OF_A_KEY: u64 = 1 << 37;
-/// Records without data that a client may send in a row: each costs more to open than to make.
+/// Maximum number of consecutive records without data. Each costs the broker more than it costs the client.
 const MOST_IDLE: u8 = 32;
-/// The alerts that are told: type of the record, then level and what it is about (RFC 8446, 6).
+/// Alerts that the broker sends: the record type, then the level and description (RFC 8446, 6).
 const CLOSE_NOTIFY: (u8, &[u8]) = (21, &[1, 0]);
 const DAMAGED: (u8, &[u8]) = (21, &[2, 20]);
-/// A handshake message that new keys follow, and none are asked for (RFC 8446, 4.6.3).
+/// A KeyUpdate message with `update_not_requested` (RFC 8446, 4.6.3).
 const KEY_UPDATE: (u8, &[u8]) = (22, &[24, 0, 0, 1, 0]);
 
-/// What the kernel's TLS can do.
+/// The kTLS capabilities of the running kernel.
 #[derive(Clone, Copy, Debug)]
 pub struct KernelTls {
-    /// A connection may change its keys.
+    /// Whether key updates are supported.
     may_rekey: bool,
     has_chacha: bool,
 }
 
 impl KernelTls {
-    /// Tries it on a connection of this process to itself. `None` where there is none: the kernel was built without it, or
-    /// its module `tls` is not loaded.
+    /// Probes kTLS on a loopback connection. Returns `None` if the kernel was built without it or the `tls` module is
+    /// not loaded.
     pub fn probe() -> Option<KernelTls> {
         let takes = |secrets: &ConnectionTrafficSecrets| {
             let listener = std::net::TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).ok()?;
@@ -66,9 +66,9 @@ impl KernelTls {
     }
 }
 
-/// Has the kernel seal what goes out of a socket from its record `seq` on.
+/// Installs the transmit keys on a socket, starting at record number `seq`.
 fn seal_with(socket: &impl AsFd, seq: u64, secrets: &ConnectionTrafficSecrets) -> io::Result<()> {
-    let unfit = || io::Error::other("the kernel has no such cipher");
+    let unfit = || io::Error::other("kernel TLS does not support this cipher");
     let info = |cipher_type| libc::tls_crypto_info { version: libc::TLS_1_3_VERSION, cipher_type };
     let rec_seq = seq.to_be_bytes();
     let info = match secrets {
@@ -106,16 +106,16 @@ fn seal_with(socket: &impl AsFd, seq: u64, secrets: &ConnectionTrafficSecrets) -
     Ok(setsockopt(socket, sockopt::TcpTlsTx, &info)?)
 }
 
-/// Who opens what comes.
+/// Decrypts incoming records in user space.
 struct Opener {
     keys: Box<KernelConnection<ServerConnectionData>>,
     suite: &'static Tls13CipherSuite,
     decrypter: Box<dyn MessageDecrypter>,
-    /// The next record's number under these keys.
+    /// Sequence number of the next record under the current keys.
     seq: u64,
-    /// Records without data since the last that had some.
+    /// Number of consecutive records without data.
     idle: u8,
-    /// Whether the client has asked for new keys on the way to it, too.
+    /// Whether the client has requested a key update from the broker.
     wants_new: bool,
 }
 
@@ -131,7 +131,7 @@ fn decrypter(suite: &Tls13CipherSuite, secrets: ConnectionTrafficSecrets) -> io:
         ConnectionTrafficSecrets::Aes128Gcm { key, iv }
         | ConnectionTrafficSecrets::Aes256Gcm { key, iv }
         | ConnectionTrafficSecrets::Chacha20Poly1305 { key, iv } => Ok(suite.aead_alg.decrypter(key, iv)),
-        _ => Err(io::Error::other("a cipher that is not known here")),
+        _ => Err(io::Error::other("unsupported cipher")),
     }
 }
 
@@ -148,7 +148,7 @@ impl Opens for Opener {
             };
             let len = usize::from(u16::from_be_bytes([high, low]));
             if kind != u8::from(ContentType::ApplicationData) || len > super::RECORD {
-                return Err(broken("what came is no record of TLS 1.3"));
+                return Err(broken("received data that is not a TLS 1.3 record"));
             }
             let Some(payload) = rest.get_mut(..len) else { break };
             let record = InboundOpaqueMessage::new(ContentType::ApplicationData, ProtocolVersion::TLSv1_2, payload);
@@ -167,32 +167,33 @@ impl Opens for Opener {
                     let new = self.keys.update_rx_secret().map_err(broken)?;
                     self.take_keys(new)?;
                 }
-                _ => return Err(broken("a message that has no place after the handshake")),
+                _ => return Err(broken("unexpected TLS message after the handshake")),
             }
             if self.idle > MOST_IDLE {
-                return Err(broken("too many records without data"));
+                return Err(broken("too many consecutive TLS records without data"));
             }
         }
         Ok(step)
     }
 }
 
-/// A connection whose answers the kernel seals.
+/// A TLS stream whose output is encrypted by the kernel.
 pub(in super::super) struct KernelStream {
     socket: TcpStream,
     incoming: Incoming,
     opener: Opener,
-    /// Bytes that went out under the key in use.
+    /// Number of bytes sent with the current key.
     sealed: u64,
     may_rekey: bool,
     has_failed: bool,
 }
 
 impl KernelStream {
-    /// Hands the keys of a new connection to the kernel. Gives the connection back where it has no use for them.
+    /// Hands the keys of a new connection to the kernel. Returns the connection unchanged if kTLS cannot be used for
+    /// it.
     ///
     /// # Errors
-    /// When the keys are out of this process's hands and the kernel did not take them.
+    /// Fails if the kernel rejects the keys after they were extracted from the TLS session.
     pub(in super::super) fn take(connection: Secured, kernel: KernelTls) -> io::Result<Result<KernelStream, Secured>> {
         let suite = connection.keys.session.negotiated_cipher_suite().and_then(|suite| suite.tls13());
         let Some(suite) = suite.filter(|suite| kernel.has(suite.common.suite)) else { return Ok(Err(connection)) };
@@ -209,7 +210,7 @@ impl KernelStream {
         Ok(Ok(KernelStream { socket, incoming, opener, sealed: 0, may_rekey: kernel.may_rekey, has_failed: false }))
     }
 
-    /// Sends a record that is no data.
+    /// Sends a control record.
     fn tell(&self, (kind, message): (u8, &[u8])) -> io::Result<()> {
         // A `cmsghdr` with one byte: its length, SOL_TLS, TLS_SET_RECORD_TYPE, the type.
         let mut control = [0; 24];
@@ -223,16 +224,18 @@ impl KernelStream {
         self.socket.try_io(Interest::WRITABLE, send).map(drop)
     }
 
-    /// Whether the keys in use must or should not be used any more. What the client asks for is not worth its connection
-    /// where the kernel takes no new ones.
+    /// Returns whether a key update is due. The client's request for one is ignored if the kernel does not support key
+    /// updates, because the only alternative is to close the connection.
     const fn is_due(&self) -> bool {
         self.sealed >= MOST_OF_A_KEY || (self.opener.wants_new && self.may_rekey)
     }
 
-    /// Goes on with new keys on the way to the client.
+    /// Updates the transmit keys.
     fn rekey(&mut self) -> io::Result<()> {
         if !self.may_rekey {
-            return Err(io::Error::other("its keys are used up, and this kernel (before 6.14) takes no new ones"));
+            return Err(io::Error::other(
+                "the TLS key usage limit was reached, and kernels before 6.14 do not support key updates",
+            ));
         }
         self.tell(KEY_UPDATE)?;
         let (seq, secrets) = self.opener.keys.update_tx_secret().map_err(io::Error::other)?;
@@ -277,7 +280,7 @@ impl Transport for KernelStream {
 }
 
 impl Drop for KernelStream {
-    /// Tells the client that nothing more comes, if the socket takes that at once.
+    /// Sends `close_notify` if the socket accepts it without blocking.
     fn drop(&mut self) {
         if !self.has_failed {
             let _ = self.tell(CLOSE_NOTIFY);

@@ -1,4 +1,4 @@
-//! The transport against a client of its own, over a socket: sealed here, and by the kernel where it can.
+//! Tests both TLS transports, user space and kTLS, against a client on a real socket.
 
 use std::fs::File;
 
@@ -17,9 +17,9 @@ use logbus_model::{self as model, Offset};
 
 type Client = tokio_rustls::client::TlsStream<TcpStream>;
 
-/// Who seals what goes out.
+/// A TLS transport under test.
 trait Sealed: Transport + Sized {
-    /// `None` where this machine has no such thing.
+    /// Returns `None` if this machine does not support the transport.
     fn of(connection: Secured) -> Option<Self>;
 }
 
@@ -49,22 +49,22 @@ async fn pair<T: Sealed>() -> Option<(T, Client)> {
     let (tls, accepted) = (Tls::from_properties(&trust).unwrap(), listener.accept().await.unwrap().0);
     let (server, client) = tokio::join!(Secured::accept(accepted, config, true), tls.connect("localhost:1", socket));
     let (server, mut client) = (server.unwrap(), client.unwrap());
-    // The client's word may come with the last of its handshake.
+    // Client data may arrive together with the end of the handshake.
     let server = T::of(server);
     if server.is_none() {
-        eprintln!("this kernel has no TLS");
+        eprintln!("this kernel does not support kTLS");
         client.shutdown().await.unwrap();
     }
     Some((server?, client))
 }
 
-/// Receives at most `most` bytes at a time until there are `count`.
+/// Receives `count` bytes, at most `max_read` at a time.
 async fn receive(server: &mut impl Transport, count: usize, most: usize) -> Vec<u8> {
     let mut got = Vec::new();
     while got.len() < count {
         server.readable().await.unwrap();
         match server.receive((&mut got).limit(most)) {
-            Ok(n) => assert!(n > 0, "it ended after {} bytes", got.len()),
+            Ok(n) => assert!(n > 0, "the stream ended after {} bytes", got.len()),
             Err(e) => assert_eq!(e.kind(), io::ErrorKind::WouldBlock),
         }
     }
@@ -85,7 +85,7 @@ fn pattern(len: usize) -> Vec<u8> {
 }
 
 #[tokio::test]
-async fn data_that_does_not_fit_waits_and_needs_no_event_of_the_socket() {
+async fn buffers_excess_data_without_needing_a_socket_event() {
     check_waiting::<TlsStream>().await;
     check_waiting::<KernelStream>().await;
 }
@@ -98,12 +98,12 @@ async fn check_waiting<T: Sealed>() {
         client.shutdown().await.unwrap();
         assert_eq!(receive(&mut server, sent.len(), most).await, sent);
         server.readable().await.unwrap();
-        assert_eq!(server.receive(&mut Vec::new()).unwrap(), 0, "the client has said that it is done");
+        assert_eq!(server.receive(&mut Vec::new()).unwrap(), 0, "the client sent close_notify");
     }
 }
 
 #[tokio::test]
-async fn keys_change_while_requests_and_answers_go_on() {
+async fn updates_keys_between_requests() {
     check_new_keys::<TlsStream>().await;
     check_new_keys::<KernelStream>().await;
 }
@@ -124,7 +124,7 @@ async fn check_new_keys<T: Sealed>() {
 }
 
 #[tokio::test]
-async fn bytes_and_ranges_of_files_reach_a_client_that_reads_late() {
+async fn sends_bytes_and_file_ranges_to_a_slow_client() {
     check_ranges::<TlsStream>().await;
     check_ranges::<KernelStream>().await;
 }
@@ -158,18 +158,18 @@ async fn check_ranges<T: Sealed>() {
     send(&mut server, Response { chunks, errors: None }).await;
     let mut client = reader.await.unwrap();
     drop(server);
-    assert_eq!(client.read(&mut [0; 10]).await.unwrap(), 0, "the end is told, not torn off");
+    assert_eq!(client.read(&mut [0; 10]).await.unwrap(), 0, "the stream ends with close_notify");
 }
 
 #[tokio::test]
-async fn what_is_damaged_or_no_tls_at_all_ends_with_an_error() {
+async fn fails_on_a_corrupt_record() {
     check_damage::<TlsStream>().await;
     check_damage::<KernelStream>().await;
 }
 
 async fn check_damage<T: Sealed>() {
     let Some((mut server, mut client)) = pair::<T>().await else { return };
-    // Past the client's TLS.
+    // Write directly to the socket, bypassing the client's TLS.
     client.get_mut().0.write_all(&[0x17, 3, 3, 0, 40]).await.unwrap();
     client.get_mut().0.write_all(&[7; 40]).await.unwrap();
     let error = loop {
@@ -183,9 +183,9 @@ async fn check_damage<T: Sealed>() {
 }
 
 #[test]
-fn the_probe_finds_what_the_kernel_says_that_it_has() {
+fn probe_agrees_with_tcp_available_ulp() {
     let probed = KernelTls::probe();
-    eprintln!("TLS of the kernel: {probed:?}");
+    eprintln!("kernel TLS: {probed:?}");
     let known = std::fs::read_to_string("/proc/sys/net/ipv4/tcp_available_ulp").unwrap_or_default();
     assert_eq!(probed.is_some(), known.split_whitespace().any(|name| name == "tls"), "{probed:?} and {known:?}");
 }

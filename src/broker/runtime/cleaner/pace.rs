@@ -1,4 +1,4 @@
-//! How fast the cleaner reads and writes, over all its threads (`log.cleaner.io.max.bytes.per.second`), and when it ends.
+//! Throttles the I/O of all cleaner threads (`log.cleaner.io.max.bytes.per.second`) and signals shutdown to them.
 
 use std::time::{Duration, Instant};
 
@@ -7,11 +7,11 @@ use parking_lot::{Condvar, Mutex};
 #[derive(Debug, Default)]
 struct State {
     is_stopping: bool,
-    /// What was read and written is paid for with time up to here.
+    /// Time until which the I/O so far has used up the rate.
     paid_until: Option<Instant>,
 }
 
-/// The clock of the cleaner's threads.
+/// The throttler shared by the cleaner threads.
 #[derive(Debug, Default)]
 pub(super) struct Pace {
     state: Mutex<State>,
@@ -19,7 +19,7 @@ pub(super) struct Pace {
 }
 
 impl Pace {
-    /// Waits as long as so many bytes take at `bytes_a_second`. `false` when it is time to stop.
+    /// Sleeps for as long as `bytes` take at `bytes_per_second`. Returns `false` on shutdown.
     pub(super) fn spend(&self, bytes: usize, bytes_a_second: f64) -> bool {
         let time = Duration::try_from_secs_f64(bytes as f64 / bytes_a_second.max(1.0)).unwrap_or(Duration::MAX);
         let until = {
@@ -36,9 +36,9 @@ impl Pace {
         self.pause_until(until)
     }
 
-    /// Rests. `false` when it is time to stop.
+    /// Sleeps for `time`. Returns `false` on shutdown.
     pub(super) fn pause(&self, time: Duration) -> bool {
-        // A year is as good as never, and cannot overflow.
+        // Cap at one year, which is effectively forever and cannot overflow.
         self.pause_until(Instant::now() + time.min(Duration::from_secs(365 * 24 * 3600)))
     }
 
@@ -48,7 +48,7 @@ impl Pace {
         !state.is_stopping
     }
 
-    /// Ends all waits.
+    /// Signals shutdown and wakes all sleeping threads.
     pub(super) fn stop(&self) {
         self.state.lock().is_stopping = true;
         self.wake.notify_all();
@@ -60,7 +60,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn bytes_take_their_time_over_all_threads_and_a_stop_ends_the_wait() {
+    fn throttles_io_until_stopped() {
         let pace = Pace::default();
         assert!(pace.spend(1 << 20, f64::MAX));
         let began = Instant::now();

@@ -23,8 +23,8 @@ impl Pass<'_> {
         self.range_below(&mut inner, high_watermark)
     }
 
-    /// Compacts the log. `pace` is called with the bytes of each read and write, and ends the pass by returning `false`.
-    /// Returns `None` if the pass ended early or made no progress.
+    /// Compacts the log. `throttle` is called with the size of each read and write, and ends the pass by returning
+    /// `false`. Returns `None` if the pass ended early or made no progress.
     pub(super) fn run(
         &self,
         keys: &mut KeyOffsets,
@@ -71,7 +71,7 @@ impl Pass<'_> {
     }
 
     fn range_below(&self, inner: &mut Inner, limit: Offset) -> Result<Option<Compactable>, LogError> {
-        // With one segment there is nothing but the active one.
+        // The only segment is the active one, which is never compacted.
         let Some(log) = inner.log.made_mut().filter(|log| log.segment_count() > 1) else { return Ok(None) };
         let dir = self.replicas.dirs().at(&self.partition.log_dir());
         let Some(dir) = dir.filter(|_| !self.is_paused()) else { return Ok(None) };
@@ -82,7 +82,7 @@ impl Pass<'_> {
 
     /// Stores the offset up to which the log is compacted, unless it was truncated, moved or deleted meanwhile.
     fn checkpoint(&self, compaction: &Compaction, end: Offset) -> Result<(), LogError> {
-        // Moves and deletions end under this lock.
+        // Log directory moves and deletions complete under this lock.
         let inner = self.partition.lock();
         let Some(dir) = self.replicas.dirs().at(&self.partition.log_dir()) else { return Ok(()) };
         if self.partition.is_offline() || !compaction.is_of(&inner.log) {

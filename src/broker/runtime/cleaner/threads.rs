@@ -1,4 +1,4 @@
-//! The threads that compact logs: what each does in its turn.
+//! The main loop of the log cleaner threads.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -14,12 +14,12 @@ use super::turn::{Candidate, next};
 use logbus_log::{Compactable, Compacted, CompactionRules, KeyOffsets, LogError};
 use logbus_model::TimestampMs;
 
-/// How often the settings are looked at for more threads.
+/// Interval for checking whether `log.cleaner.threads` was increased.
 const LOOK_EVERY: Duration = Duration::from_secs(1);
-/// Threads of the cleaner wait for those who serve.
+/// Nice value of the cleaner threads, so that request handling takes priority.
 const NICENESS: i32 = 10;
 
-/// Compacts until the broker stops, with as many threads as `log.cleaner.threads` says at the time.
+/// Runs the cleaner until the broker shuts down. The thread count follows the dynamic `log.cleaner.threads` config.
 pub fn run(broker: &Broker) {
     if !broker.config.log_cleaner_enable() {
         return;
@@ -31,7 +31,7 @@ pub fn run(broker: &Broker) {
             while running.load(Ordering::Relaxed) < wanted() {
                 running.fetch_add(1, Ordering::Relaxed);
                 scope.spawn(|| {
-                    // A system that does not let it is compacted on all the same.
+                    // If the system denies this, clean at normal priority.
                     let _ = rustix::process::setpriority_process(None, NICENESS);
                     while running.load(Ordering::Relaxed) <= wanted() && work(broker) {}
                     running.fetch_sub(1, Ordering::Relaxed);
@@ -44,7 +44,7 @@ pub fn run(broker: &Broker) {
     });
 }
 
-/// Compacts the log whose turn it is, or rests. `false` when it is time to stop.
+/// Cleans the dirtiest log, or backs off if there is none. Returns `false` on shutdown.
 fn work(broker: &Broker) -> bool {
     let now = TimestampMs::now();
     let Some((partition, what, rules)) = take(broker, now) else { return rest(broker) };
@@ -53,7 +53,7 @@ fn work(broker: &Broker) -> bool {
     broker.cleaner.taken.lock().remove(&partition.key());
     match compacted {
         Ok(None) => return rest(broker),
-        // Retention took a segment meanwhile.
+        // Retention deleted a segment in the meantime.
         Err(fault) if fault.is_not_found() => return rest(broker),
         Ok(Some(Compacted { end, keys, before, after })) => {
             let took = began.elapsed();
@@ -63,7 +63,8 @@ fn work(broker: &Broker) -> bool {
         }
         Err(fault) => {
             if matches!(fault, LogError::Corrupt { .. }) {
-                error!(partition = %partition.name(), "the log cannot be compacted, and grows, until its damage is mended and the broker started again");
+                error!(partition = %partition.name(), "marked the partition as uncleanable because its log is corrupt; it will keep growing until you \
+                     repair it and restart the broker");
                 broker.cleaner.set_aside.lock().insert(partition.name().clone(), partition.key());
             }
             failed(&broker.replicas, &partition, &fault);
@@ -78,7 +79,7 @@ fn rest(broker: &Broker) -> bool {
     broker.cleaner.pace.pause(Duration::from_millis(backoff.max(1)))
 }
 
-/// Takes the partition whose turn it is.
+/// Selects the next partition to clean and marks it as in progress.
 fn take(broker: &Broker, now: TimestampMs) -> Option<(Arc<Partition>, Compactable, CompactionRules)> {
     let mut taken = broker.cleaner.taken.lock();
     let candidates = broker.replicas.all().into_iter().filter_map(|partition| {

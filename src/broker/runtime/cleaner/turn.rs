@@ -1,4 +1,4 @@
-//! Which log is compacted next (`LogCleanerManager.grabFilthiestCompactedLog`).
+//! Selects the next log to compact (`LogCleanerManager.grabFilthiestCompactedLog`).
 
 use logbus_log::{Compactable, CompactionRules};
 use logbus_model::TimestampMs;
@@ -11,7 +11,8 @@ pub(super) struct Candidate<T> {
     pub(super) rules: CompactionRules,
 }
 
-/// The one with the largest new part, of those where that is large enough, or has waited for long enough.
+/// Returns the log with the highest dirty ratio among those that exceed the minimum ratio or the maximum compaction
+/// lag.
 pub(super) fn next<T>(candidates: impl Iterator<Item = Candidate<T>>, now: TimestampMs) -> Option<Candidate<T>> {
     let due = candidates.filter(|Candidate { what, rules, .. }| {
         let is_overdue = || what.oldest_dirty.is_some_and(|oldest| oldest.0 < now.0.saturating_sub(rules.max_lag_ms));
@@ -41,7 +42,7 @@ mod tests {
     }
 
     #[test]
-    fn the_log_with_the_largest_new_part_comes_first_and_one_that_waited_for_long_comes_too() {
+    fn picks_the_dirtiest_eligible_or_overdue_log() {
         assert_eq!(turn([log(100, 100, 0), log(100, 20, 0), log(0, 0, 90_000)]), None);
         assert_eq!(turn([log(100, 101, 0), log(10, 90, 0)]), Some(90));
         assert_eq!(turn([log(100, 20, 60_001), log(100, 30, 0)]), Some(20));

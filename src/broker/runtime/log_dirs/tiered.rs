@@ -23,7 +23,7 @@ use logbus_wire::records::metadata::MetadataRecord;
 /// Kafka creates this in a log directory when tiered storage is enabled.
 const INDEX_CACHE: &str = "remote-log-index-cache";
 
-/// Returns the reason not to start, if this node has a replica of a topic with `remote.storage.enable=true`.
+/// Returns an error that prevents startup if this node has a replica of a topic with `remote.storage.enable=true`.
 pub(crate) fn refuse_tiered_topics(config: &BrokerConfig) -> Result<(), String> {
     let is_enabled = config.raw("remote.log.storage.system.enable").is_some_and(is_true);
     check(&config.log_dirs(), &config.metadata_log_dir(), is_enabled)
@@ -41,7 +41,7 @@ fn check(log_dirs: &[PathBuf], metadata_dir: &Path, is_enabled: bool) -> Result<
     let local: BTreeSet<String> = partitions.map(|(partition, _)| partition.topic.as_str().to_owned()).collect();
     let mut topics = Topics::default();
     if let Err(error) = topics.read(&metadata_dir.join(METADATA_DIR)) {
-        // Opening the metadata log repairs the damage or fails the start.
+        // Opening the metadata log later repairs the corruption or fails the startup.
         warn!(%error, "the check for topics with tiered storage covers only part of the metadata log");
     }
     let tiered: Vec<&str> = topics.tiered.intersection(&local).map(String::as_str).collect();
@@ -61,7 +61,7 @@ fn is_true(value: &str) -> bool {
     value.trim().eq_ignore_ascii_case("true")
 }
 
-/// Lists a directory. One that cannot be read is reported when the log directories are opened.
+/// Lists a directory. Read errors are ignored here and reported when the log directories are opened.
 fn file_names(dir: &Path) -> impl Iterator<Item = String> + use<> {
     fs::read_dir(dir).into_iter().flatten().flatten().filter_map(|entry| entry.file_name().into_string().ok())
 }
@@ -161,7 +161,7 @@ mod tests {
         })
     }
 
-    /// A log directory with a replica of `clicks`, and a metadata log of these records.
+    /// Creates a log directory with a replica of `clicks` and a metadata log of these records.
     fn directory(records: &[MetadataRecord]) -> tempfile::TempDir {
         let dir = tempfile::tempdir().unwrap();
         for name in ["clicks-0", METADATA_DIR] {
@@ -181,7 +181,7 @@ mod tests {
     }
 
     #[test]
-    fn a_tiered_topic_stops_the_start_until_it_is_deleted_or_no_longer_tiered() {
+    fn tiered_topic_prevents_startup_until_deleted_or_untiered() {
         assert!(refusal(&directory(&[created(), tiered("true")]), false).unwrap().contains("=true: clicks."));
         assert_eq!(refusal(&directory(&[created(), tiered("true"), tiered("false")]), true), None);
         let removed = MetadataRecord::RemoveTopicRecord(RemoveTopicRecord { topic_id: Uuid(7) });
@@ -202,7 +202,7 @@ mod tests {
     }
 
     #[test]
-    fn a_config_that_an_earlier_logbus_accepted_stops_the_start_only_after_kafka_used_tiered_storage() {
+    fn config_from_an_older_logbus_prevents_startup_only_if_kafka_used_tiered_storage() {
         let dir = directory(&[created(), tiered("true")]);
         fs::write(dir.path().join(logbus_log::files::WRITTEN_CHECKPOINT), "").unwrap();
         assert_eq!(refusal(&dir, false), None);

@@ -1,4 +1,4 @@
-//! Requests to move a replica (`ReplicaManager.alterReplicaLogDirs`).
+//! Handles requests to move a replica to another log directory (`ReplicaManager.alterReplicaLogDirs`).
 
 use tracing::info;
 
@@ -8,7 +8,7 @@ use logbus_model::{ErrorCode, TopicPartition};
 use logbus_state::moves::{Destination, Hosted, judge};
 
 impl Mover {
-    /// Does what is asked of one replica, and gives the answer. May wait for a disk.
+    /// Handles the request for one replica and returns its error code. May block on disk I/O.
     pub fn alter(&self, name: &TopicPartition, destination: Destination) -> ErrorCode {
         let futures = self.replicas.futures();
         let _one_at_a_time = futures.change();
@@ -21,7 +21,7 @@ impl Mover {
                 && let Some(future) = futures.of(partition.replica_key())
             {
                 self.cancel(&future);
-                // It may just have come to its end: then the replica lies elsewhere by now.
+                // The move may have just completed, in which case the replica is now in another directory.
                 continue;
             }
             if let Destination::Cordoned(to) | Destination::Online(to) = destination {
@@ -33,7 +33,7 @@ impl Mover {
                 }
             }
             if verdict.code != ErrorCode::None {
-                info!(partition = %name, ?destination, ?hosted, code = verdict.code.name(), "a replica is not moved to another log directory");
+                info!(partition = %name, ?destination, ?hosted, code = verdict.code.name(), "cannot move the replica to another log directory");
             }
             return verdict.code;
         }

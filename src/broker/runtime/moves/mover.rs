@@ -17,34 +17,34 @@ use logbus_log::{Log, LogError};
 use logbus_model::{BrokerId, Offset, TimestampMs};
 use logbus_state::moves::{Seen, Span, Step, Told};
 
-/// `IBP_3_7_IV2`: from here on the metadata names directories.
+/// `IBP_3_7_IV2`, the first metadata version with directory assignments.
 const DIRECTORIES_ASSIGNED: i16 = 17;
-/// Pause after records that could not be copied.
+/// Backoff after records could not be copied.
 const BACKOFF: Duration = Duration::from_secs(30);
 
-/// One who moves replicas.
+/// Executes moves between log directories.
 #[derive(Clone, Debug)]
 pub struct Mover {
-    /// This broker.
+    /// The id of this broker.
     pub me: BrokerId,
-    /// Its replicas, with their copies.
+    /// The local replicas and their future replicas.
     pub replicas: Arc<Replicas>,
-    /// What the controller knows of directories.
+    /// The metadata, which has the controller's directory assignments.
     pub metadata: Arc<MetadataCache>,
-    /// What it is to be told of them.
+    /// Directory assignments to send to the controller.
     pub news: Arc<DirectoryReports>,
 }
 
-/// What comes after a step.
+/// The outcome of a step.
 pub(in crate::runtime) enum After {
-    /// Another, after a pause.
+    /// Run the next step after this delay.
     Again(Duration),
-    /// Nothing.
+    /// The move has ended.
     Over,
 }
 
 impl Mover {
-    /// Moves replicas until it is time to stop.
+    /// Runs moves until shutdown.
     pub fn run(&self) {
         let futures = self.replicas.futures();
         while let Some(future) = futures.next() {
@@ -55,14 +55,14 @@ impl Mover {
         }
     }
 
-    /// Does the next thing that is to be done about a copy.
+    /// Runs the next step of a move.
     pub(in crate::runtime) fn step(&self, future: &FutureReplica) -> After {
         let mut work = future.work.lock();
         if future.is_over() || work.done {
             return After::Over;
         }
         if self.replicas.dirs().at(future.log_dir()).is_none_or(LogDir::is_offline) {
-            warn!(partition = %future.partition().name(), to = %future.log_dir().display(), "a move to a log directory ends, since that failed");
+            warn!(partition = %future.partition().name(), to = %future.log_dir().display(), "aborting the move to another log directory: the destination is offline");
             self.give_up(future, &work);
             return After::Over;
         }
@@ -70,10 +70,10 @@ impl Mover {
         let partition = future.partition();
         match outcome {
             Ok(after) => after,
-            // It is opened anew.
+            // The log will be reopened.
             Err(CopyError::Gone) if partition.is_broken() => After::Again(BACKOFF),
             Err(CopyError::Gone) => {
-                // If its disk failed, that of the copy did not: the copy stays, for a start that finds the disk well
+                // If the source disk failed, keep the future log so that the move can resume after a restart
                 // (`ReplicaManager.handleLogDirFailure`).
                 if !partition.is_gone() {
                     self.replicas.partition_failed(partition);
@@ -82,7 +82,7 @@ impl Mover {
                 After::Over
             }
             Err(CopyError::Copy(fault)) => {
-                error!(partition = %partition.name(), to = %future.log_dir().display(), error = %fault, "the move to another log directory ends: its copy failed");
+                error!(partition = %partition.name(), to = %future.log_dir().display(), error = %fault, "aborting the move to another log directory: I/O error in the future log");
                 self.give_up(future, &work);
                 if let Some(dir) = self.replicas.dirs().at(future.log_dir()) {
                     self.replicas.judge_fault(dir, &fault);
@@ -90,7 +90,7 @@ impl Mover {
                 After::Over
             }
             Err(error @ CopyError::Records { .. }) => {
-                warn!(partition = %partition.name(), to = %future.log_dir().display(), "{error}; trying again later");
+                warn!(partition = %partition.name(), to = %future.log_dir().display(), "{error}; will retry");
                 After::Again(BACKOFF)
             }
         }
@@ -131,7 +131,7 @@ impl Mover {
             }
             Step::Swap => {
                 let swapped = self.swap(future, slot, now);
-                // Also if its names could not be made durable: that is the end of the directory then.
+                // Also if the renames could not be synced, which takes the directory offline.
                 *done = slot.is_none();
                 if swapped? {
                     return Ok(After::Over);
@@ -175,7 +175,7 @@ impl Mover {
         Ok(())
     }
 
-    /// Opens the copy, which a start may have found, or makes it.
+    /// Opens the future log, creating it unless it was found at startup.
     fn open(&self, future: &FutureReplica, now: TimestampMs) -> Result<Log, LogError> {
         let partition = future.partition();
         let is_new = !future.path().is_dir();
@@ -190,17 +190,17 @@ impl Mover {
             write_partition_metadata(future.path(), partition.topic_id())?;
             sync_dir(future.log_dir())?;
         }
-        let verb = if is_new { "begins" } else { "goes on" };
-        info!(partition = %partition.name(), from = %partition.log_dir().display(), to = %future.log_dir().display(), copied = %log.end_offset(), "a move to another log directory {verb}");
+        let verb = if is_new { "starting" } else { "resuming" };
+        info!(partition = %partition.name(), from = %partition.log_dir().display(), to = %future.log_dir().display(), copied = %log.end_offset(), "{verb} the move to another log directory");
         future.show(&log);
         Ok(log)
     }
 
-    /// Closes the copy in order, for the next start to go on with. One that was not looked at yet is opened for that: its
-    /// directory will be marked clean.
+    /// Closes the future log cleanly, so that the next start can resume the move. An unopened future log is opened
+    /// first, because its directory will be marked clean.
     ///
     /// # Errors
-    /// A disk fault: the directory must not be marked clean.
+    /// Fails on an I/O error, in which case the directory must not be marked clean.
     pub fn close(&self, future: &FutureReplica, now: TimestampMs) -> Result<(), LogError> {
         let mut work = future.work.lock();
         if future.is_over() || work.done {
@@ -226,8 +226,8 @@ impl Mover {
         if known == Some(future.to()) { Told::Yes } else { Told::No }
     }
 
-    /// Tells of what came into the page cache, and from time to time makes the copy durable, so that a start need not
-    /// scan, or copy, all of it again.
+    /// Reports the appended ranges to the page cache limit. Periodically syncs the future log, so that a restart does
+    /// not have to scan or copy all of it again.
     fn keep_books(&self, future: &FutureReplica, log: &mut Log, now: TimestampMs) -> Result<(), LogError> {
         if let Some(page_cache) = self.replicas.page_cache() {
             page_cache.written(log.take_appended(TELL_EVERY)?);
@@ -247,13 +247,13 @@ impl Mover {
             Swapped::NotYet => Ok(false),
             Swapped::Done(deleted_dir) => {
                 self.replicas.moved(partition, &from, deleted_dir);
-                info!(partition = %partition.name(), from = %from.display(), to = %future.log_dir().display(), "moved to another log directory");
+                info!(partition = %partition.name(), from = %from.display(), to = %future.log_dir().display(), "moved the replica to another log directory");
                 Ok(true)
             }
         }
     }
 
-    /// Ends a move without a swap. Its files stay.
+    /// Aborts a move and keeps the future log's files.
     fn give_up(&self, future: &FutureReplica, work: &Work) {
         self.replicas.leave_copy(future);
         if work.moving.was_told(self.told(future)) {
@@ -268,8 +268,8 @@ impl Mover {
         }
     }
 
-    /// Gives up a move: its copy goes, and the controller hears where the replica stays, if it may think otherwise.
-    /// Waits for what is being done about it.
+    /// Cancels a move and deletes its future log, after waiting for the running step. If the controller may have been
+    /// sent the destination, reports the current directory to it.
     pub fn cancel(&self, future: &FutureReplica) {
         let told = self.told(future);
         let was_told = self.replicas.drop_copy(future).is_some_and(|moving| moving.was_told(told));
@@ -279,7 +279,7 @@ impl Mover {
     }
 }
 
-/// Takes the copy's beginning to where the current log's is, and removes the segments before it.
+/// Advances the future log's start offset to that of the current log, and deletes the segments below it.
 fn raise_start(log: &mut Log, at: Offset, now: TimestampMs) -> Result<(), LogError> {
     log.delete_records(at)?;
     log.delete_old_segments(at, now)?;

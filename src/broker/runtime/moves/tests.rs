@@ -1,4 +1,4 @@
-//! Moves between directories, on real files: step by step, and after a kill at any of them.
+//! Tests moves between log directories on real files, step by step and with a kill after any step.
 
 use std::sync::Arc;
 
@@ -27,7 +27,8 @@ const FIRST: Uuid = Uuid(1000);
 const SECOND: Uuid = Uuid(1001);
 const NOW: TimestampMs = TimestampMs(1_700_000_000_000);
 
-/// A broker with two log directories, whose cluster's metadata has no directories: nobody is told of moves.
+/// A broker with two log directories. Its metadata version has no directory assignments, so moves are not reported to
+/// the controller.
 struct Rig {
     root: tempfile::TempDir,
     mover: Mover,
@@ -40,7 +41,7 @@ impl Rig {
         Rig { root, mover }
     }
 
-    /// The broker is killed, and starts again.
+    /// Simulates a kill and a restart of the broker.
     fn restart(self) -> Rig {
         let Rig { root, mover } = self;
         drop(mover);
@@ -66,7 +67,7 @@ impl Rig {
         self.mover.alter(&name(), Destination::Online(to))
     }
 
-    /// Does `steps` steps of the move.
+    /// Runs `steps` steps of the move.
     fn step(&self, steps: usize) {
         for _ in 0..steps {
             if let Some(future) = self.mover.replicas.futures().of((TOPIC, 0)) {
@@ -75,7 +76,7 @@ impl Rig {
         }
     }
 
-    /// The names in a directory that are a partition's, without the random part.
+    /// Lists the partition directories in a log directory, without their random suffixes.
     fn names(&self, dir: &str) -> Vec<String> {
         let entries = std::fs::read_dir(self.root.path().join(dir)).unwrap();
         let names = entries.map(|entry| entry.unwrap().file_name().into_string().unwrap());
@@ -139,7 +140,7 @@ fn append(partition: &Arc<Partition>, offsets: std::ops::Range<i64>) {
     }
 }
 
-/// The offsets of the partition's batches, after a look at each one's value.
+/// Returns the offsets of the partition's batches, after checking each batch's value.
 fn offsets(partition: &Partition) -> Vec<i64> {
     let (mut found, mut at) = (Vec::new(), partition.log_start());
     loop {
@@ -158,7 +159,7 @@ fn offsets(partition: &Partition) -> Vec<i64> {
 }
 
 #[test]
-fn a_replica_moves_with_all_its_records_and_serves_meanwhile() {
+fn moves_all_records_while_accepting_appends() {
     let rig = Rig::new();
     let partition = rig.place(Some(FIRST));
     append(&partition, 0..100);
@@ -176,11 +177,11 @@ fn a_replica_moves_with_all_its_records_and_serves_meanwhile() {
     assert_eq!(rig.names("a"), [""; 0]);
 
     let rig = rig.restart();
-    assert_eq!(offsets(&rig.place(None)), (0..160).collect::<Vec<_>>(), "found in its new place");
+    assert_eq!(offsets(&rig.place(None)), (0..160).collect::<Vec<_>>(), "the log is found in its new directory");
 }
 
 #[test]
-fn a_partition_that_never_held_a_record_moves_too() {
+fn moves_an_empty_partition() {
     let rig = Rig::new();
     let partition = rig.place(Some(FIRST));
     assert_eq!(rig.ask(SECOND), ErrorCode::None);
@@ -190,7 +191,7 @@ fn a_partition_that_never_held_a_record_moves_too() {
 }
 
 #[test]
-fn the_beginning_follows_the_log_that_is_copied() {
+fn future_log_follows_the_log_start_offset() {
     let rig = Rig::new();
     let partition = rig.place(Some(FIRST));
     append(&partition, 0..100);
@@ -202,11 +203,11 @@ fn the_beginning_follows_the_log_that_is_copied() {
     assert_eq!(*partition.log_dir(), *rig.root.path().join("b"));
     assert_eq!(offsets(&partition), (70..100).collect::<Vec<_>>());
     let rig = rig.restart();
-    assert_eq!(rig.place(None).log_start(), Offset(70), "the checkpoints knew before the names changed");
+    assert_eq!(rig.place(None).log_start(), Offset(70), "the checkpoints were written before the rename");
 }
 
 #[test]
-fn a_restart_in_the_middle_goes_on_with_the_move() {
+fn resumes_a_move_after_a_restart() {
     let rig = Rig::new();
     append(&rig.place(Some(FIRST)), 0..100);
     assert_eq!(rig.ask(SECOND), ErrorCode::None);
@@ -221,12 +222,12 @@ fn a_restart_in_the_middle_goes_on_with_the_move() {
 }
 
 #[test]
-fn a_kill_between_the_two_names_costs_nothing() {
+fn recovers_from_a_kill_between_the_two_renames() {
     let rig = Rig::new();
     append(&rig.place(Some(FIRST)), 0..100);
     assert_eq!(rig.ask(SECOND), ErrorCode::None);
     rig.step(50);
-    // As it was when the former log had its new name, and the copy had not.
+    // Recreate the state in which the old log has been renamed but the future log has not.
     let b = rig.root.path().join("b");
     std::fs::rename(b.join("t-0"), b.join(future_dir_name(&name()).unwrap())).unwrap();
     assert_eq!((rig.names("a"), rig.names("b")), (vec!["t-0 Delete".to_owned()], vec!["t-0 Future".to_owned()]));
@@ -237,7 +238,7 @@ fn a_kill_between_the_two_names_costs_nothing() {
 }
 
 #[test]
-fn a_move_back_gives_up_the_copy() {
+fn moving_back_deletes_the_future_log() {
     let rig = Rig::new();
     let partition = rig.place(Some(FIRST));
     append(&partition, 0..100);
@@ -250,7 +251,7 @@ fn a_move_back_gives_up_the_copy() {
 }
 
 #[test]
-fn a_deleted_topic_takes_its_copy_along() {
+fn deleting_the_topic_deletes_the_future_log() {
     let rig = Rig::new();
     append(&rig.place(Some(FIRST)), 0..100);
     assert_eq!(rig.ask(SECOND), ErrorCode::None);
@@ -261,7 +262,7 @@ fn a_deleted_topic_takes_its_copy_along() {
 }
 
 #[test]
-fn a_destination_that_fails_ends_the_move_and_the_replica_stays() {
+fn failed_destination_aborts_the_move() {
     let rig = Rig::new();
     let partition = rig.place(Some(FIRST));
     append(&partition, 0..10);
@@ -276,7 +277,7 @@ fn a_destination_that_fails_ends_the_move_and_the_replica_stays() {
 }
 
 #[test]
-fn a_source_that_fails_leaves_the_copy_for_a_later_start() {
+fn failed_source_keeps_the_future_log() {
     let rig = Rig::new();
     let partition = rig.place(Some(FIRST));
     append(&partition, 0..100);
@@ -290,12 +291,12 @@ fn a_source_that_fails_leaves_the_copy_for_a_later_start() {
 }
 
 #[test]
-fn damage_in_a_log_that_moves_is_no_fault_of_its_disk() {
+fn corrupt_source_log_does_not_fail_its_directory() {
     use std::os::unix::fs::FileExt;
     let rig = Rig::new();
     let partition = rig.place(Some(FIRST));
     append(&partition, 0..60);
-    // The length of the third batch, in a segment that is not written any more.
+    // Corrupt the length of the third batch, which is in a closed segment.
     let segment = partition.log_dir().join("t-0/00000000000000000000.log");
     let third = 2 * batch(&format!("{:0>100}", 0)).len() as u64;
     std::fs::OpenOptions::new().write(true).open(segment).unwrap().write_all_at(&[0x7f], third + 8).unwrap();
@@ -306,14 +307,14 @@ fn damage_in_a_log_that_moves_is_no_fault_of_its_disk() {
 }
 
 #[test]
-fn a_replica_that_is_not_here_yet_is_made_where_it_was_asked_for() {
+fn creates_a_new_replica_in_its_preferred_directory() {
     let rig = Rig::new();
     assert_eq!(rig.ask(SECOND), ErrorCode::UnknownTopicOrPartition);
     assert_eq!(*rig.place(None).log_dir(), *rig.root.path().join("b"));
 }
 
 #[test]
-fn new_replicas_keep_clear_of_cordoned_directories() {
+fn new_replicas_avoid_cordoned_directories() {
     let rig = Rig::new();
     let cordoned = rig.root.path().join("a").to_string_lossy().into_owned();
     rig.mover.replicas.dirs().cordon(&[cordoned]);

@@ -1,4 +1,4 @@
-//! Batches into a partition's log: producers' and the broker's own.
+//! Appends batches from producers and from the broker itself to a partition's log.
 
 use std::sync::Arc;
 
@@ -17,11 +17,11 @@ use logbus_wire::batch::BatchHeader;
 use parking_lot::MutexGuard;
 
 impl Partition {
-    /// Appends what a producer sent, or leaves it to another who appends right now: no worker waits while others write,
-    /// and what waits goes to the disk together. Batches are appended in the order of these calls.
+    /// Appends a producer's batch, or queues it for the task that is currently appending. No worker blocks while
+    /// another writes, and queued batches are written together. Batches are appended in call order.
     ///
     /// # Errors
-    /// The refusal for the partition's part of the answer.
+    /// Returns the error for this partition in the produce response.
     pub fn produce(
         self: &Arc<Self>,
         records: Bytes,
@@ -32,10 +32,10 @@ impl Partition {
         self.produce_under(records, TransactionTerms::default(), acks, api_version, now)
     }
 
-    /// The same for a batch that may belong to a transaction.
+    /// Like [`Partition::produce`], for a batch that may be transactional.
     ///
     /// # Errors
-    /// As [`Partition::produce`].
+    /// See [`Partition::produce`].
     pub fn produce_under(
         self: &Arc<Self>,
         records: Bytes,
@@ -58,7 +58,7 @@ impl Partition {
         }
     }
 
-    /// Appends a batch, and then what others left meanwhile.
+    /// Appends a batch, and then the batches that other tasks queued in the meantime.
     pub(super) fn append_in_turn(
         self: &Arc<Self>,
         turn: Turn<LeftBatch, &Combiner<LeftBatch>>,
@@ -89,7 +89,7 @@ impl Partition {
             Ok(epoch) => {
                 inner.check_vouched(batch).map_err(refuse)?;
                 self.append(inner, batch, epoch, acks, AppendOrigin::Client, now).inspect_err(|refusal| {
-                    // This one found the disk full.
+                    // This append found the disk full.
                     if refusal.code == ErrorCode::KafkaStorageError && self.home.load().room.is_full() {
                         inner.turn_away(&batch.header, refusal.code);
                     }
@@ -102,7 +102,8 @@ impl Partition {
         }
     }
 
-    /// Refuses records while the disk is full. What room there is then is for metadata, and for what makes room.
+    /// Rejects records while the disk is full. The remaining space is kept for metadata and for operations that free
+    /// space.
     pub(super) fn check_room(&self) -> Result<(), ProduceRefusal> {
         if self.home.load().room.is_full() { Err(self.no_room()) } else { Ok(()) }
     }
@@ -113,13 +114,14 @@ impl Partition {
         home.room.ran_out(&home.log_dir);
         home.room.turned_away(self.key());
         let message = format!(
-            "The disk of {} is full. Records are taken again once there is room: delete topics or old records, or grow the disk.",
+            "The disk of {} is full. To resume producing, delete topics or old records, or grow the disk.",
             home.log_dir.display()
         );
         ProduceRefusal::new(ErrorCode::KafkaStorageError, message)
     }
 
-    /// Hands the partition to the flusher, if its appends wait for one and none knows yet, or tells the one that waits for them.
+    /// Submits the partition to the flusher if its appends need a sync and it is not queued yet, or wakes the flusher
+    /// that is waiting for these appends.
     pub(super) fn announce(self: &Arc<Self>, mut inner: MutexGuard<'_, Inner>) {
         let announcement = inner.commits.announce();
         drop(inner);
@@ -148,34 +150,35 @@ impl Partition {
         }
         let must_wait = inner.note(&info, batch.bytes.len());
         self.after_append(inner, batch.bytes.len())?;
-        // What the broker writes itself is committed by all in sync, which includes this log when it must be durable.
+        // Internal appends wait for the whole ISR, which already includes the local sync if one is required.
         let must_wait = must_wait && origin == AppendOrigin::Client;
         Ok(inner.appended(&info, batch.header.record_count, acks, must_wait))
     }
 
-    /// Tells all who must hear of an append; `bytes` are those that readers may see now.
+    /// Notifies everything that depends on an append. `bytes` is the number of bytes that became visible to readers.
     pub(super) fn after_append(&self, inner: &mut Inner, bytes: usize) -> Result<(), ProduceRefusal> {
         self.stir(inner);
         self.tell_appended_under(inner, TELL_EVERY).map_err(|fault| self.refusal(inner, AppendError::Log(fault)))?;
         inner.waiters.log_grew();
-        // Only followers are judged by the time: without any, the clock is not read.
+        // The time is only needed for follower lag, so skip reading the clock if there are no followers.
         let now = if inner.state.followers().is_empty() { TimestampMs::NONE } else { TimestampMs::steady() };
         inner.after_move(bytes, now);
         Ok(())
     }
 
-    /// Appends a batch that the broker itself wrote: a coordinator's or a marker. Control batches are allowed.
+    /// Appends a batch from the broker itself: a coordinator's records or a transaction marker. Control batches are
+    /// allowed.
     ///
     /// # Errors
-    /// The code to answer with.
+    /// Returns the error code for the response.
     pub fn append_internal(self: &Arc<Self>, batch: Bytes, now: TimestampMs) -> Result<Appended, ErrorCode> {
         self.append_under(batch, TransactionTerms::default(), now)
     }
 
-    /// The same for a batch that may belong to a producer's transaction, or end one.
+    /// Like [`Partition::append_internal`], for a batch that may belong to a producer's transaction or end one.
     ///
     /// # Errors
-    /// The code to answer with.
+    /// Returns the error code for the response.
     pub fn append_under(
         self: &Arc<Self>,
         batch: Bytes,
@@ -221,7 +224,7 @@ impl Partition {
 }
 
 impl Inner {
-    /// Notes that an idempotent producer will send a batch again.
+    /// Records a rejected batch that an idempotent producer will retry.
     #[cold]
     pub(super) fn turn_away(&mut self, header: &BatchHeader, why: ErrorCode) {
         if header.has_producer_id() {
@@ -234,7 +237,7 @@ impl Inner {
         }
     }
 
-    /// Notes that a batch was taken: it may have been awaited, and opened a transaction, or ended one.
+    /// Records an appended batch. It may be the retry of a rejected batch, and it may open or end a transaction.
     #[inline]
     pub(super) fn took(&mut self, header: &BatchHeader) {
         if let Some(clients) = self.clients.as_deref_mut() {

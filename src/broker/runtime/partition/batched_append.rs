@@ -1,4 +1,4 @@
-//! Batches that came while another was appended, and are appended together. It is the other half of `appending`.
+//! Appends batches that were queued while another append was running, in combined writes. See also `appending`.
 
 use std::ops::Deref;
 use std::sync::Arc;
@@ -15,16 +15,16 @@ use logbus_model::{ErrorCode, LeaderEpoch, TimestampMs};
 use logbus_state::partition::Acks;
 use logbus_state::produce::{AcceptedBatch, ProduceRefusal};
 
-/// Batches that are taken at once of those that wait to be appended; one write takes no more.
+/// Maximum number of queued batches taken at once, which is also the limit for one write.
 pub(super) const MOST_TOGETHER: usize = 64;
-/// Times that a produce takes batches which others left to it. Then the rest becomes a task of its own, so that the
-/// answer of this one is not held up for as long as others come.
+/// Number of times a produce request drains the queue for others. The rest then moves to a separate task, so that a
+/// steady stream of batches cannot delay this request's response indefinitely.
 pub(super) const TIMES_FOR_OTHERS: usize = 16;
-/// A batch up to this size is copied when it must wait: what it was received into is larger, and is wanted for the next
-/// read. Larger frames are counted against the memory of requests until they are answered.
+/// Queued batches up to this size are copied, which frees the larger receive buffer for the next read. Larger frames
+/// count against the request memory until their response is ready.
 const COPIED_UP_TO: usize = 16 * 1024;
 
-/// A batch that was left to the one whose turn it is.
+/// A batch queued for the current combiner.
 #[derive(Debug)]
 pub(super) struct LeftBatch {
     batch: AcceptedBatch,
@@ -33,7 +33,7 @@ pub(super) struct LeftBatch {
     done: oneshot::Sender<Result<Appended, ProduceRefusal>>,
 }
 
-/// Holds the turn in a task of its own.
+/// Owns the partition, so that a spawned task can hold the combiner guard.
 struct Holder(Arc<Partition>);
 
 impl Deref for Holder {
@@ -45,7 +45,7 @@ impl Deref for Holder {
 }
 
 impl Partition {
-    /// Leaves a batch to whoever has the turn; appends it after all if nobody has any more.
+    /// Queues a batch for the current combiner, or appends it directly if the combiner has just finished.
     #[cold]
     pub(super) fn leave(
         self: &Arc<Self>,
@@ -65,7 +65,7 @@ impl Partition {
         }
     }
 
-    /// Appends what was left to the one who has the turn, until nothing is left or others would have to wait for it.
+    /// Appends the queued batches until the queue is empty. After [`MAX_COMBINE_ROUNDS`], continues in a new task.
     #[cold]
     pub(super) fn append_for_others<C: Deref<Target = Combiner<LeftBatch>>>(
         self: &Arc<Self>,
@@ -76,12 +76,12 @@ impl Partition {
             for _ in 0..TIMES_FOR_OTHERS {
                 turn.take(MOST_TOGETHER, &mut left);
                 while !left.is_empty() {
-                    // Given back between two writes: readers come through, and nobody is woken under it.
+                    // The lock is released between writes, so that readers can proceed and no task is woken under it.
                     let mut inner = self.inner.lock();
                     let outcomes = self.append_together(&mut inner, &left);
                     self.announce(inner);
                     for (LeftBatch { done, .. }, outcome) in left.drain(..outcomes.len()).zip(outcomes) {
-                        // A dropped receiver is a client that left; nothing to tell it.
+                        // The receiver is dropped if the client has disconnected.
                         let _ = done.send(outcome);
                     }
                 }
@@ -90,7 +90,7 @@ impl Partition {
                     Some(still) => turn = still,
                 }
             }
-            // Without a runtime there is nobody to go on with it.
+            // Without a runtime, no task can be spawned, so continue here.
             if let Ok(runtime) = Handle::try_current() {
                 let partition = Arc::clone(self);
                 let turn = turn.through(Holder(Arc::clone(self)));
@@ -100,8 +100,8 @@ impl Partition {
         }
     }
 
-    /// Appends the first of the batches that others left, as many as one write may take: at least one, and as many as
-    /// there are outcomes. Each is judged by the rules of [`Partition::produce`] as if it came alone.
+    /// Appends a prefix of the queued batches in one write, and returns one outcome for each batch in that prefix (at
+    /// least one). Each batch is validated separately, as in [`Partition::produce`].
     fn append_together(&self, inner: &mut Inner, left: &[LeftBatch]) -> Vec<Result<Appended, ProduceRefusal>> {
         let refuse = |code: ErrorCode| ProduceRefusal::new(code, "");
         if let Err(code) = self.check_online() {
@@ -143,14 +143,14 @@ impl Partition {
         outcomes
     }
 
-    /// Writes the first of the batches that were judged good, and tells of each whether its answer must wait for a sync.
+    /// Writes a prefix of the valid batches, and returns for each whether its response must wait for a sync.
     fn write_together(
         &self,
         inner: &mut Inner,
         left: &[LeftBatch],
         judged: &[Result<LeaderEpoch, ErrorCode>],
     ) -> Result<Vec<Result<(AppendInfo, bool), AppendError>>, ProduceRefusal> {
-        // All that may be appended are of the one term in which this broker leads.
+        // All valid batches have the current leader epoch.
         let Some(epoch) = judged.iter().find_map(|judged| judged.ok()) else { return Ok(Vec::new()) };
         let good = left.iter().zip(judged).filter(|(_, judged)| judged.is_ok());
         let batches: Vec<_> = good.map(|(one, _)| to_append(&one.batch, AppendOrigin::Client)).collect();
@@ -167,7 +167,7 @@ impl Partition {
                     inner.clients.get_or_insert_default().traffic.wrote(batch.bytes.len(), batch.header.record_count);
                 }
                 let end = info.last_offset.next();
-                // What is held back is shown by the sync that it waits for.
+                // Records that are held back become visible when their sync completes.
                 if !info.duplicate && inner.commits.counted_end(end) == end {
                     shown += batch.bytes.len();
                 }
@@ -179,7 +179,7 @@ impl Partition {
     }
 }
 
-/// An accepted batch as the log takes it.
+/// Converts an accepted batch to the form that the log appends.
 pub(super) fn to_append(batch: &AcceptedBatch, origin: AppendOrigin) -> (BatchToAppend<'_>, AppendOptions) {
     let options = AppendOptions {
         producers: ProducerRules { origin, transaction_v2: batch.terms.ends_epochs },

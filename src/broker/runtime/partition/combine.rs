@@ -1,24 +1,23 @@
-//! Whose turn it is to append: who finds the turn taken leaves what it has to the one who has it, and goes on.
+//! Flat combining for appends. A task that finds another one appending queues its batch for that task and moves on.
 //!
-//! A worker that waits for a lock while another writes serves nobody meanwhile, and many small writes one after the
-//! other cost several times what one of all of them does. So a [`Combiner`] lets one at a time append, and whoever has
-//! the turn appends what was left to it before it gives the turn back.
+//! A worker that blocks on a lock serves no other client, and many small writes cost several times as much as one
+//! combined write. A [`Combiner`] therefore lets one task append at a time. The holder of its guard appends everything
+//! that was queued before it releases the guard.
 //!
-//! # Why nothing is left behind, and nothing overtakes
-//! - There is one word with three values: `FREE`; `TAKEN`, by somebody to whom nothing was left; and `LEFT`, taken, and
-//!   the list is not empty. `FREE` and `TAKEN` are exchanged for each other without the list's lock; `LEFT` is entered
-//!   and left only under it.
-//! - Something is put on the list only under its lock, and only in `LEFT`: either that is what the word says (and then
-//!   it cannot change while the lock is held), or it is made so from `TAKEN`. Where it turned `FREE` meanwhile, the
-//!   comer takes the turn itself.
-//! - The turn is given back by an exchange of `TAKEN` for `FREE`, which fails in `LEFT`. So either the exchange came
-//!   first, and the comer sees `FREE`; or the comer's did, and the holder stays. There is no third case, whoever else
-//!   holds other locks of the partition.
-//! - Hence the list is empty whenever the word is `FREE`, and who takes the turn overtakes nobody: what was left before
-//!   has been taken off the list, in the order in which it came, and appended, by a holder that had the turn until then.
-//!   A connection hands over its second batch after its first, so the second is behind it: on the list, or after it.
-//! - A turn that ends otherwise, by a panic or with its runtime, drops what is on the list. Each who left something is
-//!   told by the end of its channel, and the word is `FREE` again.
+//! # Why no item is lost or reordered
+//! - The state is `FREE`, `TAKEN` (held, with an empty queue) or `QUEUED` (held, with a non-empty queue). Transitions
+//!   between `FREE` and `TAKEN` need no lock. `QUEUED` is entered and left only under the queue's lock.
+//! - An item is queued only under that lock and only in `QUEUED`. Either the state already is `QUEUED`, and cannot
+//!   change while the lock is held, or it is set from `TAKEN`. If it has become `FREE`, the caller takes the guard
+//!   itself.
+//! - The guard is released by a compare-and-swap from `TAKEN` to `FREE`, which fails in `QUEUED`. Either the release
+//!   comes first and the caller sees `FREE`, or the caller comes first and the holder continues. There is no third
+//!   case, whatever other partition locks are held.
+//! - The queue is therefore empty whenever the state is `FREE`, and a new holder overtakes nothing: earlier holders
+//!   have appended all earlier items in order. A connection submits its batches in order, so they are appended in
+//!   order.
+//! - If the guard is dropped by a panic or a runtime shutdown, the queued items are dropped too. Their channels close,
+//!   which notifies the waiters, and the state returns to `FREE`.
 
 use std::collections::VecDeque;
 use std::ops::Deref;
@@ -26,36 +25,36 @@ use std::sync::atomic::{AtomicU8, Ordering};
 
 use parking_lot::Mutex;
 
-/// Nobody appends.
+/// No task is appending.
 const FREE: u8 = 0;
-/// Somebody appends, and nothing was left to it.
+/// A task is appending, and the queue is empty.
 const TAKEN: u8 = 1;
-/// Somebody appends, and something was left to it.
+/// A task is appending, and items are queued for it.
 const LEFT: u8 = 2;
 
-/// Room on the list that is kept for the next time.
+/// Queue capacity that is kept for reuse.
 const KEPT: usize = 64;
 
-/// The turn of one partition, and what was left to the one who has it.
+/// The combiner of one partition: its state and the queued items.
 #[derive(Debug)]
 pub(super) struct Combiner<T> {
     word: AtomicU8,
     list: Mutex<VecDeque<T>>,
 }
 
-/// The turn. It is given back with [`Turn::end`]; dropped otherwise, it drops what was left to it.
+/// The exclusive right to append. Release it with [`CombinerGuard::release`]. Dropping it also drops the queued items.
 #[derive(Debug)]
 pub(super) struct Turn<T, C: Deref<Target = Combiner<T>>> {
-    /// `None` once it was given back, or on.
+    /// `None` after the guard was released or transferred.
     combiner: Option<C>,
 }
 
-/// What became of something that was to be left.
+/// The result of [`Combiner::offer`].
 #[derive(Debug)]
 pub(super) enum Offered<'a, T> {
-    /// Whoever has the turn appends it.
+    /// The item was queued, and the guard's holder will append it.
     Left,
-    /// Nobody has the turn any more: it is the comer's.
+    /// The combiner was free, so the caller gets the item back along with the guard.
     Returned(T, Turn<T, &'a Combiner<T>>),
 }
 
@@ -66,13 +65,13 @@ impl<T> Default for Combiner<T> {
 }
 
 impl<T> Combiner<T> {
-    /// Takes the turn, if nobody has it.
+    /// Acquires the guard if it is free.
     pub(super) fn try_take(&self) -> Option<Turn<T, &Combiner<T>>> {
         self.exchange(FREE, TAKEN).ok()?;
         Some(Turn { combiner: Some(self) })
     }
 
-    /// Leaves `what` to the one who has the turn.
+    /// Queues `item` for the guard's holder.
     pub(super) fn offer(&self, what: T) -> Offered<'_, T> {
         let mut list = self.list.lock();
         loop {
@@ -85,13 +84,13 @@ impl<T> Combiner<T> {
                     if let Some(turn) = self.try_take() {
                         return Offered::Returned(what, turn);
                     }
-                    // Another took it between the two looks.
+                    // Another task acquired the guard between the two attempts.
                 }
             }
         }
     }
 
-    /// Gives back the list's memory, if it is not in use.
+    /// Frees the queue's memory if the queue is empty.
     pub(super) fn release_idle(&self) {
         if let Some(mut list) = self.list.try_lock()
             && list.is_empty()
@@ -106,7 +105,8 @@ impl<T> Combiner<T> {
 }
 
 impl<T, C: Deref<Target = Combiner<T>>> Turn<T, C> {
-    /// Gives the turn back. Not if something was left meanwhile: that must be taken, and this tried again.
+    /// Releases the guard. If items were queued in the meantime, returns the guard instead: the caller must drain them
+    /// and try again.
     pub(super) fn end(mut self) -> Option<Self> {
         let combiner = self.combiner.as_deref()?;
         if combiner.exchange(TAKEN, FREE).is_err() {
@@ -116,19 +116,19 @@ impl<T, C: Deref<Target = Combiner<T>>> Turn<T, C> {
         None
     }
 
-    /// Takes the first `most` of what was left, in the order in which it came.
+    /// Takes up to `max` queued items, in FIFO order.
     pub(super) fn take(&self, most: usize, into: &mut Vec<T>) {
         let Some(combiner) = self.combiner.as_deref() else { return };
         let mut list = combiner.list.lock();
         let n = list.len().min(most);
         into.extend(list.drain(..n));
-        // In `TAKEN` the list was empty, and the exchange fails as it should.
+        // In `TAKEN`, the queue was already empty and the exchange fails, as intended.
         if list.is_empty() && combiner.exchange(LEFT, TAKEN).is_ok() {
             list.shrink_to(KEPT);
         }
     }
 
-    /// The same turn, held by way of another pointer to the same combiner.
+    /// Transfers the guard to another pointer to the same combiner.
     pub(super) fn through<D: Deref<Target = Combiner<T>>>(mut self, pointer: D) -> Turn<T, D> {
         debug_assert!(self.combiner.as_deref().is_some_and(|own| std::ptr::eq(own, &raw const *pointer)));
         self.combiner = None;
@@ -144,7 +144,7 @@ impl<T, C: Deref<Target = Combiner<T>>> Drop for Turn<T, C> {
             combiner.word.store(FREE, Ordering::Release);
             std::mem::take(&mut *list)
         };
-        // Those who wait are woken by it, without the lock.
+        // This wakes the waiters, so do it outside the lock.
         drop(abandoned);
     }
 }
@@ -164,42 +164,42 @@ mod tests {
     }
 
     #[test]
-    fn the_turn_is_one_comers_until_it_is_given_back() {
+    fn guard_is_exclusive_until_released() {
         let combiner = Combiner::<u8>::default();
         let turn = combiner.try_take().unwrap();
         assert!(combiner.try_take().is_none());
-        assert!(turn.end().is_none(), "nothing was left to it");
+        assert!(turn.end().is_none(), "nothing was queued");
         assert!(combiner.try_take().is_some());
     }
 
     #[test]
-    fn what_is_left_comes_out_in_its_order_and_keeps_the_turn_from_ending() {
+    fn queued_items_drain_in_order_and_prevent_release() {
         let combiner = Combiner::default();
         let turn = combiner.try_take().unwrap();
         for n in 0..3 {
             assert!(matches!(combiner.offer(n), Offered::Left));
         }
-        let turn = turn.end().expect("something was left");
+        let turn = turn.end().expect("items are queued");
         assert_eq!(taken(&turn, 2), [0, 1]);
-        let turn = turn.end().expect("not all of it was taken");
+        let turn = turn.end().expect("an item is still queued");
         assert!(matches!(combiner.offer(3), Offered::Left));
         assert_eq!(taken(&turn, 5), [2, 3]);
-        assert!(combiner.try_take().is_none(), "what was taken is not appended yet");
+        assert!(combiner.try_take().is_none(), "the drained items are not appended yet");
         assert_eq!(taken(&turn, 5), [0; 0]);
         assert!(turn.end().is_none());
     }
 
     #[test]
-    fn who_comes_when_the_turn_is_free_again_gets_it() {
+    fn offer_returns_the_guard_if_it_is_free() {
         let combiner = Combiner::default();
-        let Offered::Returned(what, turn) = combiner.offer(7) else { panic!("nobody would take it") };
+        let Offered::Returned(what, turn) = combiner.offer(7) else { panic!("the item was queued without a holder") };
         assert_eq!(what, 7);
         assert!(combiner.try_take().is_none());
         assert!(turn.end().is_none());
     }
 
     #[test]
-    fn a_turn_that_goes_on_elsewhere_is_the_same_turn() {
+    fn transferred_guard_stays_exclusive() {
         let combiner = Arc::new(Combiner::default());
         let turn = combiner.try_take().unwrap();
         let turn = turn.through(Arc::clone(&combiner));
@@ -210,13 +210,13 @@ mod tests {
     }
 
     #[test]
-    fn a_turn_that_ends_by_a_panic_tells_who_left_something_and_frees_the_turn() {
+    fn panic_notifies_waiters_and_frees_the_guard() {
         let combiner = Combiner::default();
         let (done, mut wait) = tokio::sync::oneshot::channel::<()>();
         let panicked = std::panic::catch_unwind(std::panic::AssertUnwindSafe(|| {
             let _turn = combiner.try_take().unwrap();
             assert!(matches!(combiner.offer(done), Offered::Left));
-            panic!("as tests want it");
+            panic!("intentional panic");
         }));
         assert!(panicked.is_err());
         assert_eq!(wait.try_recv(), Err(tokio::sync::oneshot::error::TryRecvError::Closed));
@@ -224,7 +224,7 @@ mod tests {
     }
 
     #[test]
-    fn memory_is_given_back_only_when_nothing_is_on_the_list() {
+    fn frees_memory_only_when_the_queue_is_empty() {
         let combiner = Combiner::default();
         let turn = combiner.try_take().unwrap();
         assert!(matches!(combiner.offer(1), Offered::Left));
@@ -234,9 +234,9 @@ mod tests {
         assert_eq!(combiner.list.lock().capacity(), 0);
     }
 
-    /// Every thread brings its numbers in their order, by whichever way is open; one at a time writes them down.
+    /// Each thread submits increasing numbers, directly or through the queue, and one thread at a time records them.
     #[test]
-    fn of_many_threads_none_loses_anything_and_each_keeps_its_order() {
+    fn concurrent_items_are_neither_lost_nor_reordered() {
         const THREADS: usize = 8;
         const EACH: usize = 20_000;
         let combiner = Combiner::default();
@@ -273,7 +273,7 @@ mod tests {
                 });
             }
         });
-        // All threads are gone, so whatever had been left to nobody would be missing.
+        // All threads have ended, so an item that was stranded in the queue would be missing.
         let expected: Vec<usize> = (0..EACH).collect();
         assert!(checkpoint.lock().iter().all(|numbers| *numbers == expected));
         assert!(combiner.try_take().is_some());

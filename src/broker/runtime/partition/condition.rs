@@ -1,33 +1,33 @@
-//! Whether a partition serves, and why not.
+//! Whether a partition is online, and if not, why.
 
 use std::sync::atomic::{AtomicU8, Ordering};
 
-/// What a partition is able to do.
+/// The availability of a partition.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[repr(u8)]
 pub(super) enum Condition {
-    /// Its log is open.
+    /// The log is open.
     Serves,
-    /// Its log waits to be opened; what stands instead of it must not be used.
+    /// The log has not been opened yet. Its placeholder must not be used.
     Unopened,
-    /// What stands on the disk could not be opened as a log, or was found damaged.
+    /// The log could not be opened or is corrupt.
     Broken,
-    /// Its disk failed.
+    /// The disk failed.
     Failed,
-    /// It was deleted or moved away: no fault of its disk.
+    /// The partition was deleted or reassigned. Its disk did not fail.
     Gone,
 }
 
-/// What befalls a partition.
+/// An event that changes a partition's condition.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Event {
-    /// Its log was opened.
+    /// The log was opened.
     Opened,
-    /// Its log cannot be used.
+    /// The log became unusable.
     Broke,
-    /// Its disk failed.
+    /// The disk failed.
     DiskFailed,
-    /// It is deleted, or moved away.
+    /// The partition was deleted or reassigned.
     Went,
 }
 
@@ -35,8 +35,8 @@ impl Condition {
     const ALL: [Condition; 5] =
         [Condition::Serves, Condition::Unopened, Condition::Broken, Condition::Failed, Condition::Gone];
 
-    /// Who went does not come back, and a failed disk is not healed by a log that was opened before it failed. A broken log
-    /// stays the reason: others have what is damaged.
+    /// Returns the condition after `event`. `Gone` is final, and a log that was opened before a disk failure does not
+    /// clear that failure. `Broken` takes precedence over a disk failure, because other replicas have the corrupt data.
     const fn after(self, event: Event) -> Condition {
         match (self, event) {
             (Condition::Gone, _) | (_, Event::Went) => Condition::Gone,
@@ -46,13 +46,13 @@ impl Condition {
         }
     }
 
-    /// Whether it is out of service, for whatever reason.
+    /// Returns whether the partition is offline for any reason.
     pub(super) const fn is_out(self) -> bool {
         matches!(self, Condition::Broken | Condition::Failed | Condition::Gone)
     }
 }
 
-/// A condition that is read without a lock.
+/// A condition that can be read without a lock.
 #[derive(Debug)]
 pub(super) struct CurrentCondition(AtomicU8);
 
@@ -65,7 +65,7 @@ impl CurrentCondition {
         Condition::ALL[usize::from(self.0.load(Ordering::Acquire))]
     }
 
-    /// Lets something befall the partition; gives what it was before.
+    /// Applies an event and returns the previous condition.
     pub(super) fn take(&self, event: Event) -> Condition {
         let after = |now: u8| Some(Condition::ALL[usize::from(now)].after(event) as u8);
         let before = self.0.fetch_update(Ordering::AcqRel, Ordering::Acquire, after);
@@ -78,14 +78,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn conditions_are_read_back_as_they_were_written() {
+    fn conditions_round_trip() {
         for condition in Condition::ALL {
             assert_eq!(CurrentCondition::new(condition).get(), condition);
         }
     }
 
     #[test]
-    fn a_broken_log_serves_once_it_is_opened_anew_and_a_failed_disk_does_not() {
+    fn reopening_clears_broken_but_not_failed() {
         let current = CurrentCondition::new(Condition::Unopened);
         assert_eq!(current.take(Event::Broke), Condition::Unopened);
         current.take(Event::DiskFailed);
@@ -98,7 +98,7 @@ mod tests {
     }
 
     #[test]
-    fn nothing_brings_back_what_went() {
+    fn gone_is_final() {
         let current = CurrentCondition::new(Condition::Serves);
         current.take(Event::Went);
         for event in [Event::Opened, Event::Broke, Event::DiskFailed, Event::Went] {

@@ -1,4 +1,4 @@
-//! A topic's settings, as its partitions use them.
+//! The topic config in the form that partitions use.
 
 use std::sync::Arc;
 
@@ -10,16 +10,16 @@ use logbus_state::replication::ThrottledReplicas;
 use logbus_wire::batch::TimestampType;
 use logbus_wire::compression::{Codec, Compression};
 
-/// What a produced batch may decompress to where its records must be looked at: with the codec's own buffers less than
-/// 64 MiB, and less than readers take ([`logbus_wire::compression::DEFAULT_DECOMPRESSED_LIMIT`]).
+/// Maximum decompressed size of a produced batch whose records must be inspected. With the codec's own buffers this
+/// stays below 64 MiB, and it is below the limit of readers ([`logbus_wire::compression::DEFAULT_DECOMPRESSED_LIMIT`]).
 const DECOMPRESSED_LIMIT: usize = 48 << 20;
 
-/// The settings of a topic, in the form that its partitions use.
+/// A topic's config, resolved for use by its partitions.
 #[derive(Clone, Debug, PartialEq)]
 pub struct PartitionConfig {
-    /// What the log room needs.
+    /// Config for the log crate.
     pub log: Arc<LogConfig>,
-    /// What a produced batch must be.
+    /// Validation rules for produced batches.
     pub produce: ProduceRules,
     /// `min.insync.replicas`.
     pub min_insync: usize,
@@ -29,19 +29,19 @@ pub struct PartitionConfig {
     pub leader_throttled: ThrottledReplicas,
     /// `follower.replication.throttled.replicas`.
     pub follower_throttled: ThrottledReplicas,
-    /// `cleanup.policy` contains `delete`.
+    /// Whether `cleanup.policy` contains `delete`.
     pub deletes: bool,
-    /// How the log is compacted, if `cleanup.policy` contains `compact`.
+    /// Compaction rules, if `cleanup.policy` contains `compact`.
     pub compaction: Option<CompactionRules>,
 }
 
 impl PartitionConfig {
-    /// Who counts as in sync, and how many must be.
+    /// Returns the minimum ISR size and the maximum follower lag.
     pub const fn isr_rules(&self) -> IsrRules {
         IsrRules { min_insync: self.min_insync, max_lag_ms: self.max_lag_ms }
     }
 
-    /// The settings of a topic, over those of the broker.
+    /// Resolves a topic's config on top of the broker's.
     pub fn from_topic(topic: &TopicConfig, broker: &BrokerConfig) -> PartitionConfig {
         let positive = |n: i64| (n >= 0).then_some(n);
         let finite = |n: i64| (n != i64::MAX).then_some(n);
@@ -49,7 +49,8 @@ impl PartitionConfig {
         PartitionConfig {
             log: Arc::new(LogConfig {
                 segment_bytes: u64::from(topic.segment_bytes),
-                // What must be compacted by some time must be in a closed segment by then (`LogConfig.maxSegmentMs`).
+                // Only closed segments are compacted, so they must roll within the maximum compaction lag
+                // (`LogConfig.maxSegmentMs`).
                 segment_ms: if topic.cleanup_policy.compact {
                     topic.segment_ms.min(topic.max_compaction_lag_ms)
                 } else {

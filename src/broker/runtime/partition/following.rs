@@ -1,4 +1,4 @@
-//! A partition that follows: what its leader's answers do to its log.
+//! The follower side of a partition: applies the leader's responses to the local log.
 
 mod catch_up;
 
@@ -14,46 +14,46 @@ use logbus_model::{ErrorCode, LeaderEpoch, Offset, TimestampMs};
 use logbus_state::replication::{Action, AppendFailure, FetchAnswer, FollowerState, Position};
 use logbus_wire::batch::{BatchError, BatchHeader, batches, validate_crc};
 
-/// Batches that are written at once, at most: the kernel takes no more pieces in one call.
+/// Maximum number of batches per write, which is bounded by the kernel's limit for vectored writes.
 const MOST_BATCHES: usize = 256;
-/// Bytes that are written at once, at most, where the segment has room for them.
+/// Maximum number of bytes per write, if the segment size allows it.
 pub(super) const MOST_BYTES: usize = 1 << 20;
 
-/// A leader's answer for one partition.
+/// The leader's fetch response for one partition.
 #[derive(Debug)]
 pub struct LeaderAnswer {
-    /// Error, or where the logs part.
+    /// The error code, or the diverging epoch.
     pub outcome: FetchAnswer,
     /// The leader's high watermark.
     pub high_watermark: Offset,
-    /// Its log start offset.
+    /// The leader's log start offset.
     pub log_start: Offset,
-    /// Whole batches; the last may be cut short.
+    /// Record batches. The last one may be incomplete.
     pub records: Bytes,
 }
 
-/// What an answer did.
+/// The effect of a response on the local log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Followed {
-    /// Bytes appended; there may have been none.
+    /// This many bytes were appended, possibly zero.
     Appended(u64),
-    /// The log was cut: its checkpoints must not speak of more.
+    /// The log was truncated, so its checkpoints must be lowered.
     Cut,
-    /// Nothing.
+    /// The log is unchanged.
     Nothing,
-    /// The log or its disk failed: the directory goes out of service.
+    /// The log or its disk failed, so the directory must go offline.
     Failed,
-    /// The log is damaged, and could not be cut: it is to be opened anew ([`Partition::reopen`]).
+    /// The log is corrupt and could not be truncated. It must be reopened with [`Partition::reopen`].
     Broken,
-    /// This broker does not follow in that term any more.
+    /// This broker is no longer a follower in that leader epoch.
     Gone,
 }
 
 impl Partition {
-    /// Begins to follow in a term.
+    /// Starts following in the given leader epoch.
     ///
     /// # Errors
-    /// KAFKA_STORAGE_ERROR when the log cannot be used; NOT_LEADER_OR_FOLLOWER when the term is over.
+    /// KAFKA_STORAGE_ERROR if the log is unusable, and NOT_LEADER_OR_FOLLOWER if the epoch is no longer current.
     pub fn follow(&self, epoch: LeaderEpoch) -> Result<FollowerState, ErrorCode> {
         self.check_online()?;
         let mut inner = self.inner.lock();
@@ -61,16 +61,16 @@ impl Partition {
             return Err(ErrorCode::NotLeaderOrFollower);
         }
         self.doubt_terms(&mut inner, epoch);
-        info!(partition = %self.name(), leader = %inner.state.assignment().leader, leader_epoch = %epoch, from = %inner.log.end_offset(), high_watermark = %inner.state.high_watermark(), "follows");
+        info!(partition = %self.name(), leader = %inner.state.assignment().leader, leader_epoch = %epoch, from = %inner.log.end_offset(), high_watermark = %inner.state.high_watermark(), "became follower");
         Ok(FollowerState::new(epoch, &inner.log))
     }
 
-    /// Where the log starts: what a follower tells its leader.
+    /// Returns the log start offset, which a follower sends to its leader.
     pub fn log_start(&self) -> Offset {
         self.lock().log.start_offset()
     }
 
-    /// Does what a leader's answer to a fetch calls for. `now` is of the clock that pauses go by; the log has the time of day.
+    /// Applies the leader's fetch response. `now` is the monotonic time used for backoff; the log uses wall-clock time.
     pub fn take_answer(
         self: &Arc<Self>,
         state: &mut FollowerState,
@@ -79,7 +79,8 @@ impl Partition {
         now: TimestampMs,
         backoff_ms: i64,
     ) -> Followed {
-        // A follower may lead next: what it takes over it must have checked. Outside of the lock, as a producer's batch.
+        // A follower may become the leader, so it validates what it replicates. As for a producer's batch, this happens
+        // outside the lock.
         let checked = if answer.outcome.error.is_ok() { check(&answer.records) } else { Ok(Vec::new()) };
         let (followed, flush_due) = {
             let mut inner = self.inner.lock();
@@ -99,7 +100,7 @@ impl Partition {
             }
         };
         if flush_due && let Err(fault) = off_the_worker(|| self.sync(TimestampMs::now(), |_| Ok(()))) {
-            // It must not be told to the leader as if it were safe.
+            // The next fetch must not report these records to the leader as safely stored.
             self.fault(&fault);
             state.append_failed(AppendFailure::Storage, now, backoff_ms);
             return Followed::Failed;
@@ -107,7 +108,7 @@ impl Partition {
         followed
     }
 
-    /// Does what a leader's answer to where its log ends or begins calls for.
+    /// Applies the leader's response to a ListOffsets request for its log start or end offset.
     pub fn take_location(
         &self,
         state: &mut FollowerState,
@@ -124,7 +125,7 @@ impl Partition {
         self.cut(&mut inner, state, action, now, backoff_ms)
     }
 
-    /// Leaves out what the leader did not write, or take over, in the term that was asked in.
+    /// Drops the batches that the leader did not write or inherit in the leader epoch of the request.
     fn of_this_term<'a>(
         &self,
         state: &mut FollowerState,
@@ -134,8 +135,8 @@ impl Partition {
     ) -> Vec<BatchToAppend<'a>> {
         let good = state.of_this_term(batches.iter().map(|batch| batch.header.leader_epoch));
         if let Some(BatchToAppend { header, .. }) = batches.get(good) {
-            info!(partition = %self.name(), from = %header.base_offset, leader_epoch = %header.leader_epoch, "records of another leader epoch are left out: the leader was replaced while it answered");
-            // The controller will tell of that term.
+            info!(partition = %self.name(), from = %header.base_offset, leader_epoch = %header.leader_epoch, "skipping records with an unexpected leader epoch: the leader changed during the fetch");
+            // The new leader epoch will arrive with the metadata.
             state.delay(now, backoff_ms);
             batches.truncate(good);
         }
@@ -152,7 +153,7 @@ impl Partition {
         backoff_ms: i64,
     ) -> (Followed, bool) {
         if state.position().offset != inner.log.end_offset() {
-            // Somebody else moved the log; what was fetched belongs elsewhere.
+            // The log end offset changed since the request, so the fetched records no longer fit.
             state.appended(&inner.log);
             return (Followed::Nothing, false);
         }
@@ -177,15 +178,15 @@ impl Partition {
                 }
             }
             Err(AppendError::Log(fault)) if fault.is_full() => {
-                // A part of it may stand in the log by now.
+                // Some of the batches may have been appended.
                 state.appended(&inner.log);
                 self.no_room();
                 (self.wait_for_room(state, now, backoff_ms), false)
             }
             Err(AppendError::Log(fault)) => (self.failed(inner, state, &fault, now), false),
             Err(error) => {
-                warn!(partition = %self.name(), offset = %state.position().offset, error = %error, "what the leader sent cannot be appended; fetching it again");
-                // A part of it may stand in the log by now.
+                warn!(partition = %self.name(), offset = %state.position().offset, error = %error, "cannot append the records fetched from the leader; fetching them again");
+                // Some of the batches may have been appended.
                 state.appended(&inner.log);
                 state.append_failed(AppendFailure::Records, now, backoff_ms);
                 (Followed::Nothing, false)
@@ -209,7 +210,7 @@ impl Partition {
         let end = inner.log.end_offset();
         let is_empty = inner.log.start_offset() == end;
         if is_empty && first.header.base_offset < end && end < first.header.next_offset() {
-            // The leader's log starts within a batch (DeleteRecords): the log begins with the whole of it.
+            // The leader's log starts inside a batch (DeleteRecords). Start this log at the batch's base offset.
             inner.log.start_over(first.header.base_offset, now)?;
         }
         let segment_bytes = usize::try_from(inner.log.config().segment_bytes).unwrap_or(usize::MAX);
@@ -262,11 +263,12 @@ impl Partition {
             return self.failed(inner, state, &fault, now);
         }
         if at < high_watermark && at < before {
-            warn!(partition = %self.name(), from = %before, to = %at, %high_watermark, "the log is cut below its high watermark, as its leader's is shorter: an unclean election");
+            warn!(partition = %self.name(), from = %before, to = %at, %high_watermark, "truncating to offset {at}, below the high watermark {high_watermark}, because the leader's log is \
+                 shorter (unclean leader election)");
         } else {
-            info!(partition = %self.name(), from = %before, to = %at, "the log is cut to where its leader's begins to differ");
+            info!(partition = %self.name(), from = %before, to = %at, "truncating to offset {at}, where the log diverges from the leader's");
         }
-        // A log that is cut again and again must not keep the broker busy.
+        // Back off, so that repeated truncations without effect do not become a busy loop.
         if inner.log.end_offset() == before {
             state.delay(now, backoff_ms.min(10));
         }
@@ -291,32 +293,33 @@ impl Partition {
         inner.log.start_over(at, TimestampMs::now())
     }
 
-    /// No log has a record of a later term than the partition is in. Where one says so, its leader cannot tell where the two
-    /// part, however often it is asked.
+    /// Marks the log as corrupt if it has a leader epoch newer than the partition's. The leader could never find the
+    /// diverging offset of such a log.
     fn doubt_terms(&self, inner: &mut Inner, epoch: LeaderEpoch) {
         let Some(log) = inner.log.made_mut() else { return };
         let Some(&(latest, start)) = log.leader_epochs().last().filter(|(latest, _)| *latest > epoch) else { return };
-        let reason = format!("it has leader epoch {latest} at offset {start}, and the partition is in {epoch}");
+        let reason =
+            format!("leader epoch {latest} at offset {start} is newer than the partition's leader epoch {epoch}");
         let fault = LogError::Corrupt { path: log.dir().to_owned(), reason };
         let segment = log.segment_of(start);
         if log.found_damaged(segment, &fault) {
-            warn!(partition = %self.name(), error = %fault, "damage in the log");
+            warn!(partition = %self.name(), error = %fault, "the log is corrupt");
         }
     }
 
-    /// Cuts off what was found damaged, to fetch it anew: once this replica is not in sync any more, for until then the
-    /// leader counts on what it has.
+    /// Truncates the corrupt part of the log so that it is fetched again. This waits until the replica has left the
+    /// ISR, because until then the leader relies on its records.
     fn cut_damage(&self, inner: &mut Inner, state: &mut FollowerState, now: TimestampMs) -> Option<Followed> {
         let from = inner.log.made().and_then(Log::damaged).filter(|_| !inner.state.is_in_sync())?;
         let before = inner.log.end_offset();
-        // The other replicas did not keep the tombstones of a range that this one already had.
+        // The other replicas did not keep the tombstones for a range that this replica already had.
         let catch_up = inner.config.compaction.map(|_| CatchUp::Unverified);
         if let Err(fault) =
             inner.log.set_catch_up(catch_up).and_then(|()| inner.log.truncate_to(from, TimestampMs::now()))
         {
             return Some(self.failed(inner, state, &fault, now));
         }
-        warn!(partition = %self.name(), %from, to = %before, "what was found damaged is fetched anew from the leader");
+        warn!(partition = %self.name(), %from, to = %before, "truncating to offset {from} to remove corrupt records; they will be fetched from the leader again");
         Some(self.after_truncation(inner, state))
     }
 
@@ -331,7 +334,7 @@ impl Partition {
             self.fault_under(inner, fault);
             return Followed::Failed;
         }
-        error!(partition = %self.name(), error = %fault, "damage in the log: it is out of service until it is opened anew, up to there");
+        error!(partition = %self.name(), error = %fault, "the log is corrupt; the partition is offline until the log is reopened and truncated at the corruption");
         self.break_down(inner);
         Followed::Broken
     }
@@ -343,7 +346,7 @@ impl Inner {
     }
 }
 
-/// The whole batches of a leader's answer, each with a good CRC.
+/// Returns the complete batches of a fetch response, after validating their CRCs.
 pub(super) fn check(records: &[u8]) -> Result<Vec<BatchToAppend<'_>>, BatchError> {
     let mut checked = Vec::new();
     for batch in batches(records) {
@@ -352,7 +355,7 @@ pub(super) fn check(records: &[u8]) -> Result<Vec<BatchToAppend<'_>>, BatchError
                 let header: BatchHeader = validate_crc(bytes)?;
                 checked.push(BatchToAppend { header, bytes });
             }
-            // The end of what fitted into the answer.
+            // The response's size limit cut off the last batch.
             Err(BatchError::Truncated { .. }) if !checked.is_empty() => break,
             Err(error) => return Err(error),
         }
@@ -360,7 +363,7 @@ pub(super) fn check(records: &[u8]) -> Result<Vec<BatchToAppend<'_>>, BatchError
     Ok(checked)
 }
 
-/// Batches as they are written together: as many as fit, and one at least.
+/// Splits batches into groups for one write each: at most `max_bytes`, but at least one batch.
 pub(super) fn parts<'a, 'b>(
     batches: &'a [BatchToAppend<'b>],
     most: usize,

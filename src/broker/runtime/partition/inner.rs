@@ -1,4 +1,4 @@
-//! What follows from an append or a sync, under the lock: the high watermark, and who waits for it.
+//! Work done under the partition lock after an append or a sync: advancing the high watermark and completing waiters.
 
 use std::time::Instant;
 
@@ -11,12 +11,13 @@ use logbus_state::group_commit;
 use logbus_state::partition::{Acks, Isolation};
 
 impl Inner {
-    /// Whether checkpoints know more of the log's end than the log does, and are to be left as they are.
+    /// Returns whether the checkpoints record a higher log end offset than the log has. They must then be left
+    /// unchanged.
     pub fn has_lost_end(&self) -> bool {
         self.log.made().is_some_and(|log| log.lost_end() > log.end_offset())
     }
 
-    /// Brings the state in line with a log that was just opened, or made.
+    /// Initializes the partition state from a log that was just opened or created.
     pub(super) fn settle(&mut self, now: TimestampMs) {
         let (start, end) = (self.log.start_offset(), self.log.end_offset());
         self.state.begin(end, now);
@@ -24,7 +25,7 @@ impl Inner {
         self.state.clamp(start, end);
     }
 
-    /// First offset that a reader may not see.
+    /// Returns the first offset that a reader with this isolation level may not see.
     pub fn readable_end(&self, isolation: Isolation) -> Offset {
         match isolation {
             Isolation::ReadUncommitted => self.state.high_watermark(),
@@ -33,12 +34,12 @@ impl Inner {
         }
     }
 
-    /// What clients wrote and read here.
+    /// Returns the client traffic counters.
     pub fn traffic(&self) -> Traffic {
         self.clients.as_deref().map(|clients| clients.traffic).unwrap_or_default()
     }
 
-    /// Books an append with those that wait for a sync. Whether its answer must wait for one.
+    /// Registers an append with the group commit. Returns whether its response must wait for a sync.
     pub(super) fn note(&mut self, info: &AppendInfo, bytes: usize) -> bool {
         let (first, end) = (info.first_offset, info.last_offset.next());
         if info.duplicate {
@@ -48,7 +49,7 @@ impl Inner {
         self.commits.appended(append, self.log.recovery_point(), self.config.log.flush_messages)
     }
 
-    /// What is told of an append, and the waits for what it still lacks.
+    /// Builds the result of an append, with waiters for the sync and the commit if they are still pending.
     pub(super) fn appended(&mut self, info: &AppendInfo, records: i32, acks: Acks, must_wait: bool) -> Appended {
         let end = info.last_offset.next();
         Appended {
@@ -61,8 +62,8 @@ impl Inner {
         }
     }
 
-    /// Moves the high watermark after the log or the ISR moved, and tells those who wait; `appended` is how many bytes
-    /// readers see with it.
+    /// Advances the high watermark after the log end offset or the ISR changed, and notifies waiters. `appended` is the
+    /// number of bytes that become visible to readers.
     pub(super) fn after_move(&mut self, appended: usize, now: TimestampMs) {
         let end = self.commits.counted_end(self.log.end_offset());
         if self.state.advance(end, self.config.isr_rules(), now) {
@@ -70,19 +71,20 @@ impl Inner {
         }
     }
 
-    /// Tells of a high watermark that moved.
+    /// Notifies the log and the waiters that the high watermark advanced.
     pub(super) fn high_watermark_moved(&mut self, appended: usize) {
         let high_watermark = self.state.high_watermark();
         self.log.on_high_watermark(high_watermark);
         let outcome = self.state.judge_committed(self.config.min_insync);
         self.waiters.committed(high_watermark, outcome);
-        // With other replicas it passes what was appended before: how much that is, each fetch finds out itself.
+        // With followers, the high watermark covers earlier appends of unknown size, so each fetch must check for
+        // itself.
         let alone = self.state.is_leader() && self.state.followers().is_empty();
         self.waiters.readable(if alone { i64::try_from(appended).unwrap_or(i64::MAX).max(1) } else { i64::MAX });
         self.waiters.high_watermark_moved();
     }
 
-    /// A sync of the log succeeded: who is durable by it, and whether more wait for the next.
+    /// Handles a successful sync. Returns the waiters that are now durable, and whether another sync is needed.
     pub(super) fn sync_succeeded(&mut self) -> (Durable, bool) {
         let covered = self.commits.sync_succeeded(Instant::now());
         let Some(up_to) = covered.up_to else { return (Durable::default(), covered.again) };

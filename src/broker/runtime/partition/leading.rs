@@ -1,4 +1,4 @@
-//! A partition with followers: who of them is in sync.
+//! The leader side of a partition: ISR management and replication throttling.
 
 use tracing::{info, warn};
 
@@ -8,12 +8,12 @@ use logbus_state::partition::{AlterOutcome, Altered, IsrProposal, ReplicaEligibi
 use logbus_state::replication::{ReplicaKey, ThrottledReplicas};
 
 impl Partition {
-    /// Its name to the controller.
+    /// Returns the key that identifies this replica to the controller.
     pub const fn replica_key(&self) -> ReplicaKey {
         self.key()
     }
 
-    /// Takes what became of a broker: fenced, or back.
+    /// Handles a broker being fenced or unfenced.
     pub fn broker_changed(&self, broker: BrokerId, standing: ReplicaEligibility, now: TimestampMs) {
         let mut inner = self.inner.lock();
         if inner.state.broker_changed(broker, standing) && inner.unopened.is_none() {
@@ -22,7 +22,7 @@ impl Partition {
         }
     }
 
-    /// Asks the controller to take followers out of the in-sync set that have not caught up for
+    /// Proposes to the controller an ISR without the followers that have not caught up within
     /// `replica.lag.time.max.ms`, if there are any.
     pub fn shrink_isr(&self, now: TimestampMs) {
         let mut inner = self.inner.lock();
@@ -31,12 +31,14 @@ impl Partition {
         }
         let (end, rules) = (inner.log.end_offset(), inner.config.isr_rules());
         if let Some(proposal) = inner.state.shrink(end, rules, now) {
-            info!(partition = %self.name(), high_watermark = %inner.state.high_watermark(), end = %end, followers = %shown(&inner, now), "followers lag: the in-sync set shrinks");
+            let old_isr = join_ids(inner.state.assignment().isr.iter().copied());
+            let new_isr = join_ids(proposal.isr.iter().map(|(id, _)| *id));
+            info!(partition = %self.name(), high_watermark = %inner.state.high_watermark(), end = %end, followers = %shown(&inner, now), "shrinking ISR from {old_isr} to {new_isr}");
             self.propose(&inner, proposal);
         }
     }
 
-    /// Takes the controller's answer to a proposal.
+    /// Handles the controller's response to an AlterPartition request.
     pub fn altered(&self, sent: &IsrProposal, outcome: &AlterOutcome, now: TimestampMs) -> Altered {
         let mut inner = self.inner.lock();
         let before = inner.state.assignment().isr.len();
@@ -45,23 +47,26 @@ impl Partition {
             Altered::Committed | Altered::Withdrawn => {
                 let assignment = inner.state.assignment();
                 self.background.proposals.changed(before, assignment.isr.len());
-                info!(partition = %self.name(), isr = ?assignment.isr.iter().map(|id| id.get()).collect::<Vec<_>>(), partition_epoch = assignment.partition_epoch, withdrawn = altered == Altered::Withdrawn, "in-sync set");
+                let change =
+                    if altered == Altered::Withdrawn { "change was rejected; it remains" } else { "updated to" };
+                let isr_ids = join_ids(assignment.isr.iter().copied());
+                info!(partition = %self.name(), isr = ?assignment.isr.iter().map(|id| id.get()).collect::<Vec<_>>(), partition_epoch = assignment.partition_epoch, withdrawn = altered == Altered::Withdrawn, "ISR {change} {isr_ids}");
                 if inner.unopened.is_none() {
                     inner.after_move(0, now);
-                    // A high watermark that moved is to be checkpointed.
+                    // The high watermark may have advanced and must be checkpointed.
                     self.stir(&mut inner);
                 }
             }
             Altered::Retry => {
-                warn!(partition = %self.name(), ?outcome, "the in-sync set was not changed; asking again");
+                warn!(partition = %self.name(), ?outcome, "failed to update the ISR; retrying");
             }
             Altered::Late | Altered::GivenUp => {}
         }
         altered
     }
 
-    /// Whether a follower's fetches of it are bounded (KIP-73): those of replicas that are not in sync, if the topic says
-    /// so.
+    /// Returns whether fetches from `follower` are throttled (KIP-73). This applies to followers outside the ISR, if
+    /// the topic lists this replica as throttled.
     pub fn is_leader_throttled(&self, follower: BrokerId) -> bool {
         let listed = {
             let config = self.config.load();
@@ -75,7 +80,7 @@ impl Partition {
         }
     }
 
-    /// Whether this replica's own fetches are bounded, while it is not in sync.
+    /// Returns whether this replica's own fetches are throttled while it is outside the ISR.
     pub fn is_follower_throttled(&self, me: BrokerId) -> bool {
         self.config.load().follower_throttled.has(self.name.partition, me)
     }
@@ -85,7 +90,7 @@ impl Partition {
         self.background.proposals.submit(self.replica_key(), proposal);
     }
 
-    /// The smallest log start of all replicas that count, for DeleteRecords.
+    /// Returns the lowest log start offset of all live replicas, for DeleteRecords.
     ///
     /// # Errors
     /// NOT_LEADER_OR_FOLLOWER.
@@ -99,7 +104,12 @@ impl Partition {
 fn shown(inner: &Inner, now: TimestampMs) -> String {
     let follower = |f: &logbus_state::partition::Follower| {
         let since = if f.caught_up.get() == 0 { "never".to_owned() } else { format!("{} ms ago", now - f.caught_up) };
-        format!("{} at {}, caught up {since}", f.id, f.log_end)
+        format!("broker {} at offset {}, last caught up {since}", f.id, f.log_end)
     };
     inner.state.followers().iter().map(follower).collect::<Vec<_>>().join("; ")
+}
+
+/// Formats broker ids as Kafka's logs do, for example `1,2,3`.
+fn join_ids(ids: impl Iterator<Item = BrokerId>) -> String {
+    ids.map(|id| id.get().to_string()).collect::<Vec<_>>().join(",")
 }

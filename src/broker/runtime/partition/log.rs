@@ -1,4 +1,4 @@
-//! The log of a partition as the partition holds it: a pointer, until there is something to keep.
+//! A partition's log, allocated lazily.
 
 use std::cell::OnceCell;
 use std::ops::{Deref, DerefMut};
@@ -9,26 +9,25 @@ use logbus_log::{Log, LogConfig, LogError, TimestampOffset};
 use logbus_model::{LeaderEpoch, Offset, TimestampMs, TopicPartition};
 use logbus_state::replication::ReplicaLog;
 
-/// A log that takes memory from the first append or read of records on. Until then it is a place and an offset: most
-/// partitions of a large broker never hold a record, and a [`Log`] is larger than all else that they cost.
+/// A [`Log`] that is allocated on the first append or read of records. Until then it is only a path and an offset. Most
+/// partitions of a large broker never hold a record, and a [`Log`] is larger than the rest of a partition.
 ///
-/// It is used as the [`Log`] that it dereferences to. That makes one, in memory, if there is none; so what idle
-/// partitions are asked has an answer of its own here, and maintenance that walks over all partitions goes by
-/// [`PartitionLog::made`].
+/// Dereferencing it allocates the log in memory if needed. Queries that idle partitions receive therefore have their
+/// own methods here, and maintenance that visits every partition uses [`PartitionLog::made`].
 #[derive(Debug)]
 pub struct PartitionLog {
     log_dir: Arc<Path>,
     name: TopicPartition,
     config: Arc<LogConfig>,
-    /// Where the log begins, and ends, while it is not made.
+    /// The log start and end offset while the log is not allocated.
     start: Offset,
-    /// The term that begins there; none while it is below zero.
+    /// The leader epoch that starts at `start`. Negative if there is none.
     epoch: LeaderEpoch,
     log: OnceCell<Box<Log>>,
 }
 
 impl PartitionLog {
-    /// The log of a partition that has no directory yet, or one that was not opened yet.
+    /// Creates the placeholder for a log that has no directory yet or has not been opened.
     pub(super) const fn new(
         log_dir: Arc<Path>,
         name: TopicPartition,
@@ -38,69 +37,69 @@ impl PartitionLog {
         PartitionLog { log_dir, name, config, start, epoch: LeaderEpoch::NONE, log: OnceCell::new() }
     }
 
-    /// Puts a log that was opened into its place.
+    /// Installs an opened log.
     pub(super) fn put(&mut self, log: Log) {
         self.log = OnceCell::from(Box::new(log));
     }
 
-    /// Puts a log in another log directory in the place of this one.
+    /// Replaces the log with one in another log directory.
     pub(super) fn replace(&mut self, log_dir: Arc<Path>, log: Box<Log>) {
         (self.log_dir, self.log) = (log_dir, OnceCell::from(log));
     }
 
-    /// The partition's directory.
+    /// Returns the partition's directory.
     pub(super) fn path(&self) -> PathBuf {
         self.log_dir.join(self.name.to_string())
     }
 
-    /// The log, if there is one: a partition that never held a record has none.
+    /// Returns the log if it is allocated. A partition that never held a record has none.
     pub fn made(&self) -> Option<&Log> {
         self.log.get().map(|log| &**log)
     }
 
-    /// The same, to be changed.
+    /// Mutable version of [`PartitionLog::made`].
     pub fn made_mut(&mut self) -> Option<&mut Log> {
         self.log.get_mut().map(|log| &mut **log)
     }
 
     fn make(&self) -> Box<Log> {
         let mut log = Log::unborn(&self.path(), Arc::clone(&self.config), self.start, TimestampMs::now());
-        // A log that was just made is not fenced.
+        // Cannot fail, because a new log is not fenced.
         let _ = log.assign_epoch_start(self.epoch, self.start);
         Box::new(log)
     }
 
-    /// Log start offset.
+    /// Returns the log start offset.
     pub fn start_offset(&self) -> Offset {
         self.made().map_or(self.start, Log::start_offset)
     }
 
-    /// Log end offset.
+    /// Returns the log end offset.
     pub fn end_offset(&self) -> Offset {
         self.made().map_or(self.start, Log::end_offset)
     }
 
-    /// Everything below was synced to disk.
+    /// Returns the recovery point, below which everything is synced to disk.
     pub fn recovery_point(&self) -> Offset {
         self.made().map_or(self.start, Log::recovery_point)
     }
 
-    /// The offset of the last mark.
+    /// Returns the offset of the last written-offset checkpoint.
     pub fn marked(&self) -> Offset {
         self.made().map_or(self.start, Log::marked)
     }
 
-    /// How often records were cut off the end.
+    /// Returns the number of times the log was truncated.
     pub fn cuts(&self) -> u64 {
         self.made().map_or(0, Log::cuts)
     }
 
-    /// Bytes of all segments.
+    /// Returns the size of all segments in bytes.
     pub fn size(&self) -> u64 {
         self.made().map_or(0, Log::size)
     }
 
-    /// The leader epoch in which the record at `offset` was, or is to be, written.
+    /// Returns the leader epoch in which the record at `offset` was or will be written.
     pub fn epoch_at(&self, offset: Offset) -> Option<LeaderEpoch> {
         match self.made() {
             Some(log) => log.epoch_at(offset),
@@ -108,7 +107,7 @@ impl PartitionLog {
         }
     }
 
-    /// The newest leader epoch in the log, or announced at its end.
+    /// Returns the latest leader epoch, including one that starts at the log end offset.
     pub fn latest_epoch(&self) -> Option<LeaderEpoch> {
         match self.made() {
             Some(log) => log.latest_epoch(),
@@ -116,10 +115,10 @@ impl PartitionLog {
         }
     }
 
-    /// Removes every record at or above `offset`, and terms that begin there.
+    /// Removes all records and leader epochs at or above `offset`.
     ///
     /// # Errors
-    /// [`LogError`]; the log is fenced then.
+    /// Returns a [`LogError`], after which the log is fenced.
     pub fn truncate_to(&mut self, offset: Offset, now: TimestampMs) -> Result<(), LogError> {
         match self.made_mut() {
             Some(log) => log.truncate_to(offset, now).map(drop),
@@ -130,14 +129,14 @@ impl PartitionLog {
         }
     }
 
-    /// Removes every record, and begins anew at `offset`.
+    /// Removes all records and restarts the log at `offset`.
     ///
     /// # Errors
-    /// [`LogError`]; the log is fenced then.
+    /// Returns a [`LogError`], after which the log is fenced.
     pub fn start_over(&mut self, offset: Offset, now: TimestampMs) -> Result<(), LogError> {
         match self.made_mut() {
             Some(log) => log.truncate_fully_and_start_at(offset, now),
-            // Only a file in its directory tells a start that the log does not begin at 0.
+            // A segment file is needed so that a restart knows that the log does not start at 0.
             None if offset > Offset::ZERO => self.truncate_fully_and_start_at(offset, now),
             None => {
                 self.begin_at(offset);
@@ -150,45 +149,46 @@ impl PartitionLog {
         (self.start, self.epoch) = (start, LeaderEpoch::NONE);
     }
 
-    /// The largest epoch up to `epoch` in the log, and its end offset; (-1, -1) if undefined (OffsetForLeaderEpoch).
+    /// Returns the largest leader epoch up to `epoch` and its end offset, or (-1, -1) if undefined
+    /// (OffsetForLeaderEpoch).
     pub fn end_offset_for_epoch(&self, epoch: LeaderEpoch) -> (LeaderEpoch, Offset) {
         match self.made() {
             Some(log) => log.end_offset_for_epoch(epoch),
-            // What was before the only term known ended where that begins, which is here.
+            // Earlier epochs end where the only known epoch starts.
             None if LeaderEpoch::NONE < epoch && epoch <= self.epoch => (epoch, self.start),
             None => (LeaderEpoch::NONE, Offset::NONE),
         }
     }
 
-    /// The first record with a timestamp at or after `timestamp`.
+    /// Returns the first record with a timestamp at or after `timestamp`.
     ///
     /// # Errors
-    /// [`LogError`] if the disk fails or the batch that holds it is damaged.
+    /// Returns a [`LogError`] if the disk fails or the record's batch is corrupt.
     pub fn offset_for_timestamp(&self, timestamp: TimestampMs) -> Result<Option<TimestampOffset>, LogError> {
         self.made().map_or(Ok(None), |log| log.offset_for_timestamp(timestamp))
     }
 
-    /// The first record that bears the largest timestamp of the log.
+    /// Returns the first record with the largest timestamp in the log.
     ///
     /// # Errors
-    /// [`LogError`] if the disk fails or the batch that holds it is damaged.
+    /// Returns a [`LogError`] if the disk fails or the record's batch is corrupt.
     pub fn offset_of_max_timestamp(&self) -> Result<Option<TimestampOffset>, LogError> {
         self.made().map_or(Ok(None), Log::offset_of_max_timestamp)
     }
 
-    /// The last stable offset under a high watermark.
+    /// Returns the last stable offset for the given high watermark.
     pub fn last_stable_offset(&self, high_watermark: Offset) -> Offset {
         self.made().map_or(high_watermark, |log| log.last_stable_offset(high_watermark))
     }
 
-    /// Tells that the high watermark moved.
+    /// Notifies the log that the high watermark advanced.
     pub fn on_high_watermark(&mut self, high_watermark: Offset) {
         if let Some(log) = self.made_mut() {
             log.on_high_watermark(high_watermark);
         }
     }
 
-    /// Notes that a leader's term begins at the log's end, before its first append.
+    /// Records that a leader epoch starts at the log end offset, before its first append.
     pub fn begin_epoch(&mut self, epoch: LeaderEpoch) -> Result<(), LogError> {
         match self.made_mut() {
             Some(log) => log.assign_epoch_start(epoch, log.end_offset()),
@@ -199,7 +199,7 @@ impl PartitionLog {
         }
     }
 
-    /// Puts other settings in force, from the next append on.
+    /// Sets the config, which applies from the next append.
     pub fn set_config(&mut self, config: Arc<LogConfig>) {
         if let Some(log) = self.made_mut() {
             log.set_config(Arc::clone(&config));
@@ -222,7 +222,7 @@ impl ReplicaLog for PartitionLog {
     }
 }
 
-/// The copy of a log that moves to another directory.
+/// The future log of a replica that is moving to another log directory.
 pub struct FutureLog<'a>(pub &'a Log);
 
 impl ReplicaLog for FutureLog<'_> {
@@ -252,6 +252,6 @@ impl DerefMut for PartitionLog {
         if self.log.get().is_none() {
             self.log = OnceCell::from(self.make());
         }
-        self.log.get_mut().expect("it was made a line above, if it was not there")
+        self.log.get_mut().expect("the log was allocated above")
     }
 }

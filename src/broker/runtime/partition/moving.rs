@@ -1,4 +1,4 @@
-//! A partition whose replica moves to another log directory: what its copy lacks, and the swap of the two logs
+//! The partition's side of a move to another log directory: copying to the future log, and swapping the two logs
 //! (`Partition.maybeReplaceCurrentWithFutureReplica`, `LogManager.replaceCurrentWithFutureLog`).
 
 use std::fs;
@@ -15,51 +15,51 @@ use logbus_log::{AppendError, FileSlice, Log, LogError, ReadError};
 use logbus_model::{Offset, TimestampMs};
 use logbus_state::moves::{Span, parting};
 
-/// Bytes that are copied at once, at most, where a batch is not larger: also what a swap may copy under the
-/// partition's lock, while appends wait.
+/// Maximum number of bytes copied per step, unless a single batch is larger. This also bounds what a swap copies under
+/// the partition lock, while appends are blocked.
 pub const COPIED_AT_ONCE: usize = 1 << 20;
 
-/// What a partition shows of itself to its copy.
+/// A comparison of the current log with its future log.
 #[derive(Clone, Copy, Debug)]
 pub struct Look {
-    /// Where its log begins and ends.
+    /// The start and end offsets of the current log.
     pub current: Span,
-    /// Where the two part, if they do.
+    /// The offset at which the two logs diverge, if they do.
     pub parted: Option<Offset>,
-    /// Whether what the copy lacks is no more than is copied at once.
+    /// Whether the future log can catch up in one step.
     pub near: bool,
 }
 
-/// Why a copy did not get on.
+/// An error while copying to a future log.
 #[derive(Debug, thiserror::Error)]
 pub enum CopyError {
-    /// The partition is out of service: deleted, moved away, or its disk failed.
-    #[error("the partition is out of service")]
+    /// The partition is offline: it was deleted or reassigned, or its disk failed.
+    #[error("the partition is offline")]
     Gone,
-    /// The disk of the copy failed.
+    /// The future log's disk failed.
     #[error(transparent)]
     Copy(LogError),
-    /// What stands in the current log cannot be appended to another.
-    #[error("the records from {from} on cannot be copied: {cause}")]
+    /// Records from the current log cannot be appended to the future log.
+    #[error("cannot copy the records at offset {from}: {cause}")]
     Records {
-        /// The copy's end.
+        /// The future log's end offset.
         from: Offset,
-        /// Why.
+        /// The underlying error.
         cause: AppendError,
     },
 }
 
-/// What became of a swap.
+/// The outcome of a swap.
 #[derive(Debug)]
 pub enum Swapped {
-    /// The copy is the partition's log now; the directory of the former one was renamed to this, if it had one.
+    /// The future log is now the current log. Holds the new path of the old log's directory, if it had one.
     Done(Option<PathBuf>),
-    /// The copy has not all yet.
+    /// The future log has not caught up yet.
     NotYet,
 }
 
 impl Partition {
-    /// Compares the log with its copy.
+    /// Compares the current log with its future log.
     pub fn look(&self, copy: &Log) -> Result<Look, CopyError> {
         let inner = self.lock();
         self.check_moves()?;
@@ -67,17 +67,17 @@ impl Partition {
         let parted = parting(&FutureLog(copy), &inner.log);
         let near = match self.lacking(&inner, copy) {
             Ok(lacking) => lacking.is_none_or(|slice| slice.upper_bound >= current.end),
-            // It is to begin elsewhere, or a disk has failed: copying tells.
+            // The future log must start over, or a disk failed. The copy step finds out which.
             Err(_) => false,
         };
         Ok(Look { current, parted, near })
     }
 
-    /// Appends to the copy what it lacks, as much as is copied at once. Gives how many bytes that was: none also when the
-    /// log was cut meanwhile.
+    /// Copies the next [`COPIED_AT_ONCE`] bytes to the future log. Returns the number of bytes copied, which is zero if
+    /// the current log was truncated in the meantime.
     ///
     /// # Errors
-    /// [`CopyError`]. A fault of the partition's own disk takes it out of service.
+    /// Returns a [`CopyError`]. A failure of the partition's own disk takes it offline.
     pub fn copy_to(&self, copy: &mut Log, now: TimestampMs) -> Result<u64, CopyError> {
         let (slice, cuts) = {
             let mut inner = self.lock();
@@ -95,7 +95,7 @@ impl Partition {
         let mut inner = self.lock();
         self.check_moves()?;
         if inner.log.cuts() != cuts {
-            // Something else may stand there by now, or begin.
+            // The range may now hold different records.
             return Ok(0);
         }
         let bytes = match read {
@@ -109,15 +109,15 @@ impl Partition {
         append(copy, &bytes, now)
     }
 
-    /// Puts the copy in the place of the log, if it has all of it but what may be copied at once. Appends wait meanwhile,
-    /// reads that have begun go on in the files of the former log. `note` is called with the copy and the high watermark
-    /// before the directories get their new names, `store` with the copy takes over what it is then.
+    /// Replaces the current log with the future log, if that can catch up in one step. Appends are blocked meanwhile.
+    /// Reads that have started continue on the old log's files. `before_rename` is called with the future log and the
+    /// high watermark before the directories are renamed.
     ///
-    /// The former log's directory is renamed first: if the broker is killed then, the copy alone is left, and a start
-    /// finds that it has all.
+    /// The old log's directory is renamed first. If the broker is killed at that point, only the future log remains,
+    /// and it is complete.
     ///
     /// # Errors
-    /// [`CopyError`]. The former log is in place then, unless the error is of a sync.
+    /// Returns a [`CopyError`]. The old log is still in place, unless the error came from the final sync.
     pub fn swap(
         &self,
         copy: &mut Option<Box<Log>>,
@@ -125,7 +125,8 @@ impl Partition {
         now: TimestampMs,
         note: impl FnOnce(&Log, Offset) -> Result<(), LogError>,
     ) -> Result<Swapped, CopyError> {
-        // No sync of the former log may end after this, and none of the new one before its names are durable.
+        // No sync of the old log may complete after this point, and no sync of the new log before the renames are
+        // durable.
         let _no_syncs = self.syncing.lock();
         let mut inner = self.lock();
         self.check_moves()?;
@@ -140,7 +141,7 @@ impl Partition {
         let deleted_dir = former.with_file_name(delete_dir_name(&self.name));
         let is_renamed = match fs::rename(&former, &deleted_dir) {
             Ok(()) => true,
-            // It never held a record.
+            // The log never held a record, so it has no directory.
             Err(e) if e.kind() == io::ErrorKind::NotFound => false,
             Err(source) => {
                 let fault = LogError::Io { action: "rename", path: former, source };
@@ -164,7 +165,7 @@ impl Partition {
         Ok(Swapped::Done(is_renamed.then_some(deleted_dir)))
     }
 
-    /// What the copy lacks, as much as is copied at once.
+    /// Returns the next range that the future log is missing, up to [`COPIED_AT_ONCE`] bytes.
     fn lacking(&self, inner: &Inner, copy: &Log) -> Result<Option<FileSlice>, ReadError> {
         match inner.log.made() {
             Some(log) => log.read(copy.end_offset(), COPIED_AT_ONCE, log.end_offset(), true),
@@ -172,7 +173,7 @@ impl Partition {
         }
     }
 
-    /// Copies the rest under the lock. Whether the copy has all then.
+    /// Copies the remaining records under the lock. Returns whether the future log has caught up.
     fn catch_up(&self, inner: &mut Inner, copy: &mut Log, now: TimestampMs) -> Result<bool, CopyError> {
         let rest = match self.lacking(inner, copy) {
             Ok(rest) => rest,
@@ -190,13 +191,13 @@ impl Partition {
             && parting(&FutureLog(copy), &inner.log).is_none())
     }
 
-    /// Brings what the partition knows of its log in line with one that took another's place.
+    /// Updates the partition state after the future log replaced the current log.
     fn settle_in(&self, inner: &mut Inner) {
         self.identified.store(true, Ordering::Release);
         inner.asked_for_mark = false;
         let epoch = inner.state.assignment().leader_epoch;
         if inner.state.is_leader() && inner.log.latest_epoch() != Some(epoch) {
-            // A log that was just written to is not fenced.
+            // Cannot fail, because a log that was just written to is not fenced.
             let _ = inner.log.begin_epoch(epoch);
         }
         self.stir(inner);
@@ -206,7 +207,8 @@ impl Partition {
         if self.is_offline() { Err(CopyError::Gone) } else { Ok(()) }
     }
 
-    /// What a failed read means. Damage is no fault of the disk: the copy waits until others have what is damaged here.
+    /// Classifies a read error. Corruption is not a disk failure: the move waits until the records are repaired from
+    /// other replicas.
     fn unreadable_source(&self, inner: &mut Inner, copy: &Log, fault: LogError) -> CopyError {
         match fault {
             LogError::Corrupt { .. } => CopyError::Records { from: copy.end_offset(), cause: fault.into() },
@@ -222,7 +224,7 @@ impl Partition {
     }
 }
 
-/// What is left to do before the copy may serve: as durable as the log whose place it takes, and all that one knew.
+/// Prepares the future log for the swap: makes it as durable as the current log and copies the producer state.
 fn ready(inner: &Inner, copy: &mut Log, now: TimestampMs) -> Result<(), LogError> {
     copy.delete_records(inner.log.start_offset())?;
     if copy.recovery_point() < inner.log.recovery_point() {
@@ -246,7 +248,7 @@ const fn read_fault(path: PathBuf, source: io::Error) -> LogError {
     LogError::Io { action: "read", path, source }
 }
 
-/// Appends batches of the current log to the copy.
+/// Appends batches from the current log to the future log.
 fn append(copy: &mut Log, bytes: &[u8], now: TimestampMs) -> Result<u64, CopyError> {
     let from = copy.end_offset();
     let failed = |error: AppendError| match error {
@@ -257,7 +259,7 @@ fn append(copy: &mut Log, bytes: &[u8], now: TimestampMs) -> Result<u64, CopyErr
     let Some(first) = batches.first() else { return Ok(0) };
     let is_empty = copy.start_offset() == from;
     if is_empty && first.header.base_offset < from && from < first.header.next_offset() {
-        // The current log starts within a batch (DeleteRecords): the copy begins with the whole of it.
+        // The current log starts inside a batch (DeleteRecords). Start the future log at the batch's base offset.
         copy.truncate_fully_and_start_at(first.header.base_offset, now).map_err(CopyError::Copy)?;
     }
     let segment_bytes = usize::try_from(copy.config().segment_bytes).unwrap_or(usize::MAX);

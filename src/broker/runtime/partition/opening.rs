@@ -1,4 +1,4 @@
-//! A partition's log is opened when it is first wanted.
+//! Opens a partition's log on first use.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -14,15 +14,15 @@ use logbus_model::{ErrorCode, Offset, TimestampMs};
 use logbus_state::group_commit::GroupCommit;
 
 impl Partition {
-    /// Opens the log, and finds out what a stop in disorder left half done. What cannot be opened is out of service.
-    /// That may take long, and the controller's word must not wait for it: the partition is not locked meanwhile.
+    /// Opens the log, and recovers it after an unclean shutdown. If that fails, the partition goes offline. Recovery
+    /// can take long, so the partition lock is not held, and metadata updates can proceed.
     pub(super) fn open(&self) {
         let _one_at_a_time = self.opening.lock();
         let (unopened, path, config) = {
             let mut inner = self.inner.lock();
             let Some(unopened) = inner.unopened.as_deref().copied() else { return };
             if self.is_gone() {
-                // Its directory went, or is another topic's of the same name by now.
+                // The directory was removed, or now belongs to a new topic with the same name.
                 inner.unopened = None;
                 return;
             }
@@ -51,7 +51,7 @@ impl Partition {
         inner.unopened = None;
     }
 
-    /// Takes a log that was opened while the controller's word came in.
+    /// Installs an opened log and applies the metadata updates that arrived while it was being opened.
     pub(super) fn take_opened(&self, inner: &mut Inner, mut log: Log) {
         log.set_config(Arc::clone(&inner.config.log));
         let lost_end = log.lost_end();
@@ -64,13 +64,13 @@ impl Partition {
         inner.settle(TimestampMs::steady());
         let epoch = inner.state.assignment().leader_epoch;
         if inner.state.is_leader() && inner.log.latest_epoch() != Some(epoch) {
-            // A log that was just opened is not fenced.
+            // Cannot fail, because a log that was just opened is not fenced.
             let _ = inner.log.begin_epoch(epoch);
         }
         self.stir(inner);
     }
 
-    /// Has a new log begin where an earlier one of the partition ended, if this broker leads it.
+    /// Starts a new log at the end offset of the partition's lost log, if this broker is the leader.
     pub fn begin_behind(&self, lost_end: Offset) -> Result<(), LogError> {
         let mut inner = self.inner.lock();
         if inner.state.is_leader() {
@@ -80,20 +80,21 @@ impl Partition {
         Ok(())
     }
 
-    /// Offsets do not go back, also where all records are lost: groups stand at them. A follower begins where its leader says.
+    /// Restarts an empty log at `lost_end`. Offsets must not go backwards even if all records are lost, because groups
+    /// have committed them. A follower starts at its leader's offset instead.
     pub(super) fn go_on_behind(&self, inner: &mut Inner, lost_end: Offset) -> Result<(), LogError> {
         let end = inner.log.end_offset();
         if inner.log.start_offset() == end && end < lost_end {
-            warn!(partition = %self.name, from = %end, to = %lost_end, "no record is left of the log; it goes on where it is known to have ended");
+            warn!(partition = %self.name, from = %end, to = %lost_end, "all records of the log were lost; restarting it at its last known log end offset {lost_end}");
             self.ensure_identity(inner)?;
             inner.log.start_over(lost_end, TimestampMs::now())?;
         }
         Ok(())
     }
 
-    /// Opens a log that could not be opened, without belief in any checkpoint: all of it is looked at, and what comes
-    /// after the first damage goes. Only where others have it: this broker must follow, and not be in sync. Whether the
-    /// log is open by that.
+    /// Reopens a broken log without trusting any checkpoint: scans all of it and truncates at the first corruption.
+    /// This is safe only if other replicas have the records, so this broker must be a follower outside the ISR. Returns
+    /// whether the log is now open.
     pub fn reopen(&self) -> bool {
         let _one_at_a_time = self.opening.lock();
         let (path, config, log_start_offset) = {
@@ -106,7 +107,7 @@ impl Partition {
         let spec = RecoverySpec { log_start_offset, ..RecoverySpec::default() };
         let unopened = Unopened { spec, high_watermark: Offset::ZERO };
         let now = TimestampMs::now();
-        // As long as the log is large: neither the controller's word nor the leader's other work may wait for it.
+        // This can take long for a large log, and must not block metadata updates or other work for the same leader.
         let open = || {
             let mut log = self.try_open(&path, config, &unopened, now)?;
             if self.config().compaction.is_some() && log.has_dir() {
@@ -116,8 +117,9 @@ impl Partition {
         };
         match off_the_worker(open) {
             Ok(log) => {
-                warn!(partition = %self.name, end = %log.end_offset(), "the log was opened up to where it is sound; the rest is fetched from the leader");
-                // No sync of the former log may end after this; nor does one that failed count any more.
+                warn!(partition = %self.name, end = %log.end_offset(), "reopened the log and truncated it to its last valid batch; the rest will be fetched from the \
+                     leader");
+                // No sync of the old log may complete after this point, and its failed syncs no longer count.
                 let _no_syncs = self.syncing.lock();
                 let inner = &mut *self.inner.lock();
                 inner.commits = GroupCommit::default();
@@ -142,9 +144,10 @@ impl Partition {
         let found = read_partition_metadata(path)?;
         self.identified.store(found == Some(self.topic_id), Ordering::Release);
         if found.is_some_and(|found| found != self.topic_id) {
-            // The directory belongs to an earlier topic of the same name: keep its data aside, never serve it.
+            // The directory belongs to an earlier topic with the same name. Keep its data as a stray log and never
+            // serve it.
             let stray = self.log_dir().join(stray_dir_name(&self.name));
-            warn!(partition = %self.name, dir = %stray.display(), "directory of a topic that is gone was put aside");
+            warn!(partition = %self.name, dir = %stray.display(), "renamed the directory of a deleted topic with the same name to a stray log");
             std::fs::rename(path, &stray).map_err(|source| LogError::Io {
                 action: "rename",
                 path: path.to_owned(),
@@ -159,7 +162,7 @@ impl Partition {
         Ok(log)
     }
 
-    /// Writes `partition.metadata` before the first append; partitions that stay empty do without.
+    /// Writes `partition.metadata` before the first append. Empty partitions do not need it.
     pub(super) fn ensure_identity(&self, inner: &mut Inner) -> Result<(), LogError> {
         if !self.identified.load(Ordering::Acquire) {
             inner.log.ensure_dir()?;
@@ -172,7 +175,7 @@ impl Partition {
     }
 }
 
-/// Runs work that waits for the disk; other tasks of the worker are moved elsewhere first, where there are workers.
+/// Runs blocking disk work. On a multi-threaded runtime, the worker's other tasks are first handed to another thread.
 pub(crate) fn off_the_worker<R>(work: impl FnOnce() -> R) -> R {
     use tokio::runtime::{Handle, RuntimeFlavor};
     match Handle::try_current().map(|handle| handle.runtime_flavor()) {

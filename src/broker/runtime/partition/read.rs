@@ -1,4 +1,4 @@
-//! Reading a partition: for consumers, for followers, and for coordinators that replay it.
+//! Reads from a partition, for consumers, followers, and coordinators that replay it.
 
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -14,60 +14,62 @@ use logbus_model::{BrokerId, ErrorCode, LeaderEpoch, Offset, TimestampMs};
 use logbus_state::partition::{FollowerFetch, Isolation, LogEnds, ReplicaEligibility};
 use logbus_wire::batch::batches;
 
-/// Places that are fetched from the disk for one read, without the lock: enough for a search through an index of which nothing is
-/// in memory. Where pages go as fast as they come, the read then waits for the disk itself.
+/// Maximum number of positions that one read loads into the page cache outside the lock. This is enough to search a
+/// completely cold index. If pages are evicted as fast as they are loaded, the read then blocks on the disk under the
+/// lock.
 const WARMED_AT_MOST: usize = 32;
 
-/// What a fetch asks of a partition.
+/// The parameters of a fetch from one partition.
 #[derive(Clone, Copy, Debug)]
 pub struct ReadRequest {
-    /// First offset wanted.
+    /// The fetch offset.
     pub offset: Offset,
-    /// Bytes at most.
+    /// Maximum number of bytes to return.
     pub max_bytes: usize,
-    /// Whether one batch must come even if it is larger.
+    /// Whether to return the first batch even if it exceeds `max_bytes`.
     pub at_least_one: bool,
-    /// How far the reader may see.
+    /// The isolation level, which bounds the visible offsets.
     pub isolation: Isolation,
     /// The leader epoch that the client knows, or -1.
     pub current_epoch: LeaderEpoch,
     /// The epoch of the last record that the client has, or -1 (KIP-595).
     pub last_fetched_epoch: LeaderEpoch,
-    /// Whether only the leader may answer: to followers, and to consumers that do not know other replicas (KIP-392).
+    /// Whether only the leader may serve the fetch. Set for followers, and for consumers that do not support fetching
+    /// from a follower (KIP-392).
     pub leader_only: bool,
-    /// The follower whose fetch this is, if it is to be noted.
+    /// The fetching follower, if the leader should update its state.
     pub follower: Option<FollowerRead>,
 }
 
-/// A follower's fetch that its leader takes notice of.
+/// A follower's state, as reported by its fetch request.
 #[derive(Clone, Copy, Debug)]
 pub struct FollowerRead {
-    /// Who.
+    /// The follower's broker id.
     pub id: BrokerId,
-    /// The epoch under which it is registered as it says itself, or -1.
+    /// The broker epoch that the follower sent, or -1.
     pub broker_epoch: i64,
-    /// The start of its log, or -1.
+    /// The follower's log start offset, or -1.
     pub log_start: Offset,
-    /// What the metadata says of it.
+    /// The follower's ISR eligibility, according to the metadata.
     pub standing: ReplicaEligibility,
-    /// When its request came.
+    /// The time at which the request arrived.
     pub now: TimestampMs,
 }
 
-/// What a fetch waits for that got too little.
+/// The wait condition of a fetch that did not reach its minimum size.
 #[derive(Clone, Copy, Debug)]
 pub struct FetchWait {
-    /// How far the reader may see.
+    /// The isolation level, which bounds the visible offsets.
     pub isolation: Isolation,
-    /// Readable end that it saw.
+    /// The readable end offset at the last read.
     pub seen: Offset,
-    /// Whether only the leader may answer.
+    /// Whether only the leader may serve the fetch.
     pub leader_only: bool,
-    /// For followers: the high watermark that it was told of.
+    /// For followers, the high watermark that was last sent to them.
     pub told: Offset,
 }
 
-/// What a partition answers to a fetch.
+/// The result of a fetch from one partition.
 #[derive(Debug)]
 pub struct ReadAnswer {
     /// Records, as a range of a segment file.
@@ -82,14 +84,14 @@ pub struct ReadAnswer {
     pub readable_end: Offset,
     /// Aborted transactions in the range, for read_committed.
     pub aborted: Option<Vec<AbortedTxn>>,
-    /// The epoch and its end where the client's log diverges.
+    /// The diverging epoch and its end offset, if the client's log diverges.
     pub diverging: Option<(LeaderEpoch, Offset)>,
 }
 
-/// Why a look at the log gave no answer.
+/// The reason why a lookup returned no result.
 enum Unanswered {
     Refused(ErrorCode),
-    /// This position of this file has to come from the disk first.
+    /// This file position must be read from disk first.
     NotCached(PathBuf, u64),
 }
 
@@ -100,10 +102,10 @@ impl From<ErrorCode> for Unanswered {
 }
 
 impl Partition {
-    /// Reads for a fetch. No bytes are copied: the answer is a range of a file.
+    /// Reads for a fetch. No bytes are copied: the result is a file range.
     ///
     /// # Errors
-    /// The code for the partition's part of the answer.
+    /// Returns the error code for this partition in the fetch response.
     pub fn read(&self, request: &ReadRequest) -> Result<ReadAnswer, ErrorCode> {
         loop {
             let (mut answer, cuts) = self.read_unchecked(request)?;
@@ -115,7 +117,7 @@ impl Partition {
         }
     }
 
-    /// The answer before its records were checked, and how often the log had been cut by then.
+    /// Returns the result without validating its records, and the log's truncation count at that time.
     pub(super) fn read_unchecked(&self, request: &ReadRequest) -> Result<(ReadAnswer, u64), ErrorCode> {
         let (mut request, mut warmed) = (*request, 0);
         loop {
@@ -124,7 +126,7 @@ impl Partition {
                 Err(Unanswered::Refused(code)) => return Err(code),
                 Err(Unanswered::NotCached(path, position)) => off_the_worker(|| warm(&path, position)),
             }
-            // The follower's fetch has been noted.
+            // The follower's state was already updated by the first attempt.
             (request.follower, warmed) = (None, warmed + 1);
         }
     }
@@ -174,10 +176,10 @@ impl Partition {
                 if let (Some(slice), true) = (&slice, request.isolation != Isolation::Replica) {
                     inner.clients.get_or_insert_default().traffic.read(slice.len);
                 }
-                // Where pages are let go of on purpose, whether they are there is asked at each read.
+                // With a page cache limit, pages are evicted on purpose, so residency is checked on every read.
                 let trusted = self.background.page_cache.is_none();
                 answer.records = slice.map(|slice| FileSlice { hot: slice.hot && trusted, ..slice });
-                // It may have opened a file.
+                // The read may have opened a file, which maintenance must release later.
                 self.stir(&mut inner);
                 Ok((answer, cuts))
             }
@@ -190,8 +192,9 @@ impl Partition {
         }
     }
 
-    /// Checks a range that stood on the disk before this process did, and gives what of it is sound. Without the lock: it
-    /// may have to be read. `None` if the log was cut meanwhile, as `cuts` tells: something else may stand there by now.
+    /// Validates a range that was written before this process started, and returns its valid prefix. This may read from
+    /// disk, so it does not hold the lock. Returns `None` if the log was truncated in the meantime, because the range
+    /// may now hold other records.
     #[cold]
     pub(super) fn checked(&self, slice: &FileSlice, cuts: u64) -> Result<Option<FileSlice>, ErrorCode> {
         let dir = self.log_dir().join(self.name().to_string());
@@ -210,18 +213,18 @@ impl Partition {
         }
     }
 
-    /// What a failed read means. Damage is no fault of the disk: what else stands in the log is served.
+    /// Handles a read error. Corruption is not a disk failure, so the rest of the log is still served.
     fn unreadable(&self, inner: &mut Inner, segment: Offset, fault: &LogError) -> ErrorCode {
         if !matches!(fault, LogError::Corrupt { .. }) {
             return self.fault_under(inner, fault);
         }
         if inner.log.found_damaged(segment, fault) {
-            error!(partition = %self.name, error = %fault, "damage in the log: the range is not served");
+            error!(partition = %self.name, error = %fault, "the log is corrupt; fetches of this range will fail with CORRUPT_MESSAGE");
         }
         ErrorCode::CorruptMessage
     }
 
-    /// Takes notice of a follower's fetch, of which epoch and offset are good.
+    /// Updates a follower's state from a fetch whose epoch and offset are valid.
     fn note_follower(
         &self,
         inner: &mut Inner,
@@ -249,7 +252,7 @@ impl Partition {
         Ok(())
     }
 
-    /// Registers a fetch that wants more than it got; wakes it at once if there is more by now.
+    /// Registers a fetch that is waiting for more data. Wakes it immediately if there already is more.
     pub fn wait_for_bytes(&self, waiter: &Arc<FetchWaiter>, wait: &FetchWait) {
         let mut inner = self.inner.lock();
         let readable = inner.readable_end(wait.isolation);
@@ -265,16 +268,17 @@ impl Partition {
         }
     }
 
-    /// Tells a follower's session of everything that moves from now on; `slot` is the partition's place in it.
+    /// Subscribes a follower's fetch session to changes of this partition. `slot` is the partition's index in the
+    /// session.
     pub fn watch(&self, session_changes: &Arc<SessionChanges>, slot: usize) {
         self.inner.lock().waiters.watch(session_changes, slot);
     }
 
-    /// The batches from `offset` on up to the log's end, copied: for coordinators that replay their log. A new leader
-    /// commits what it has before anything new, so what lies above the high watermark counts as well.
+    /// Returns a copy of the batches from `offset` on, for coordinators that replay their log. It includes records
+    /// above the high watermark, because a new leader commits its existing records before any new ones.
     ///
     /// # Errors
-    /// The code of a failed read.
+    /// Returns the error code of a failed read.
     pub fn read_copied(&self, offset: Offset, max_bytes: usize) -> Result<(Bytes, Offset), ErrorCode> {
         let request = ReadRequest {
             offset,
@@ -299,7 +303,7 @@ impl Partition {
 }
 
 impl Inner {
-    /// Where the reader's log and this one part, if they do (KIP-595).
+    /// Returns the epoch and end offset at which the reader's log diverges from this one, if it does (KIP-595).
     fn diverging(&self, request: &ReadRequest) -> Result<Option<(LeaderEpoch, Offset)>, ErrorCode> {
         if request.last_fetched_epoch == LeaderEpoch::NONE {
             return Ok(None);

@@ -1,5 +1,5 @@
-//! Appends that must be durable before they are acknowledged: what producers and readers see before, during and after
-//! a sync.
+//! Tests appends that must be durable before they are acknowledged: what producers and readers see before, during and
+//! after a sync.
 
 use bytes::Bytes;
 use tokio::sync::oneshot::error::TryRecvError;
@@ -33,7 +33,7 @@ struct Bench {
     partition: Arc<Partition>,
 }
 
-/// A partition that nobody syncs but the test: its flusher has no thread.
+/// Creates a partition whose flusher has no threads, so that only the test syncs it.
 fn bench(flush_messages: u64, isr: &[i32]) -> Bench {
     bench_in(tempfile::tempdir().unwrap(), LogPresence::New, flush_messages, isr)
 }
@@ -90,7 +90,7 @@ fn batch(sequence: Option<i32>) -> Bytes {
 }
 
 impl Bench {
-    /// The partition of a broker that was stopped in order, and started again.
+    /// Reopens the partition, as after a clean shutdown and a restart.
     fn started_again(self) -> Bench {
         let high_watermark = self.partition.lock().log.end_offset();
         self.partition.close_clean(NOW).unwrap();
@@ -105,7 +105,7 @@ impl Bench {
     fn send(&self, batch: Bytes, acks: Acks) -> Result<Appended, ErrorCode> {
         match self.partition.produce(batch, acks, 9, NOW) {
             Ok(Produced::Now(appended)) => Ok(appended),
-            Ok(Produced::Soon(_)) => panic!("nobody else appends"),
+            Ok(Produced::Soon(_)) => panic!("no other task is appending"),
             Err(refusal) => Err(refusal.code),
         }
     }
@@ -114,7 +114,7 @@ impl Bench {
         self.partition.sync(NOW, |_| Ok(())).unwrap();
     }
 
-    /// A sync that the disk refuses, as the flusher would meet it.
+    /// Runs a sync that fails, and handles the error as the flusher does.
     fn fail_to_sync(&self) {
         let lost = || LogError::Io { action: "sync", path: "t-0".into(), source: std::io::Error::other("lost") };
         let fault = self.partition.sync_with(NOW, |_| Ok(()), |_| Err(lost())).unwrap_err();
@@ -131,11 +131,11 @@ fn state(wait: &mut Option<Settled>) -> Result<Result<(), ErrorCode>, TryRecvErr
 }
 
 #[test]
-fn an_append_is_acknowledged_and_seen_once_it_is_durable() {
+fn append_is_acknowledged_and_visible_once_durable() {
     let t = bench(1, &[1]);
     let (mut one, mut all) = (t.produce(Acks::Leader).unwrap(), t.produce(Acks::All).unwrap());
-    assert_eq!((one.base_offset, all.base_offset), (Offset(0), Offset(1)), "offsets are there at once");
-    assert!(one.commit.is_none(), "acks=1 asks for no other replica");
+    assert_eq!((one.base_offset, all.base_offset), (Offset(0), Offset(1)), "offsets are assigned immediately");
+    assert!(one.commit.is_none(), "acks=1 does not wait for other replicas");
     assert_eq!(state(&mut one.durable), Err(TryRecvError::Empty));
     assert_eq!(state(&mut all.commit), Err(TryRecvError::Empty));
     assert_eq!(t.visible(), 0);
@@ -155,7 +155,7 @@ fn appends_that_arrive_during_a_sync_wait_for_the_next() {
         NOW,
         |_| Ok(()),
         |ticket| {
-            // The lock is free meanwhile.
+            // The lock is not held during the sync.
             during = t.produce(Acks::Leader).unwrap().durable;
             ticket.sync()
         },
@@ -164,18 +164,14 @@ fn appends_that_arrive_during_a_sync_wait_for_the_next() {
     assert_eq!(state(&mut before.durable), Ok(Ok(())));
     assert_eq!(state(&mut during), Err(TryRecvError::Empty));
     assert_eq!(t.visible(), 1);
-    assert_eq!(
-        t.partition.home.load().flusher.waiting(),
-        2,
-        "handed over for the first append, and again for the second"
-    );
+    assert_eq!(t.partition.home.load().flusher.waiting(), 2, "submitted once for each append");
     t.sync();
     assert_eq!(state(&mut during), Ok(Ok(())));
     assert_eq!(t.visible(), 2);
 }
 
 #[test]
-fn a_failed_sync_answers_every_waiter_with_a_storage_error_and_no_later_try_succeeds() {
+fn failed_sync_fails_all_waiters_and_later_retries() {
     let t = bench(1, &[1]);
     let record = batch(Some(0));
     let (mut one, mut all) = (t.send(record.clone(), Acks::Leader).unwrap(), t.produce(Acks::All).unwrap());
@@ -186,14 +182,14 @@ fn a_failed_sync_answers_every_waiter_with_a_storage_error_and_no_later_try_succ
         (error.clone(), error.clone(), error)
     );
     assert!(t.partition.is_offline());
-    assert_eq!(t.send(record, Acks::Leader).unwrap_err(), ErrorCode::KafkaStorageError, "the producer tries again");
-    assert!(t.partition.sync(NOW, |_| Ok(())).is_err(), "nor may a second sync make it good");
+    assert_eq!(t.send(record, Acks::Leader).unwrap_err(), ErrorCode::KafkaStorageError, "the producer's retry fails");
+    assert!(t.partition.sync(NOW, |_| Ok(())).is_err(), "a second sync must not succeed");
     assert_eq!(t.visible(), 0);
     assert_eq!(t.partition.read(&FROM_THE_START).unwrap_err(), ErrorCode::KafkaStorageError);
 }
 
 #[test]
-fn an_idempotent_producer_that_tries_again_waits_with_its_first_try() {
+fn idempotent_retry_waits_for_the_same_sync() {
     let t = bench(1, &[1]);
     let record = batch(Some(0));
     t.send(record.clone(), Acks::Leader).unwrap();
@@ -202,7 +198,7 @@ fn an_idempotent_producer_that_tries_again_waits_with_its_first_try() {
     assert_eq!(state(&mut again.durable), Err(TryRecvError::Empty));
     t.sync();
     assert_eq!(state(&mut again.durable), Ok(Ok(())));
-    assert!(t.send(record, Acks::Leader).unwrap().durable.is_none(), "durable by now");
+    assert!(t.send(record, Acks::Leader).unwrap().durable.is_none(), "already durable");
 }
 
 #[test]
@@ -216,7 +212,7 @@ fn acks_all_waits_for_the_followers_as_well() {
 }
 
 #[test]
-fn acks_0_waits_for_nothing_but_readers_do() {
+fn acks_0_does_not_wait_but_readers_do() {
     let t = bench(1, &[1]);
     let none = t.produce(Acks::None).unwrap();
     assert!(none.durable.is_none() && none.commit.is_none());
@@ -226,7 +222,7 @@ fn acks_0_waits_for_nothing_but_readers_do() {
 }
 
 #[test]
-fn what_the_broker_writes_itself_is_committed_once_it_is_durable() {
+fn internal_append_is_committed_once_durable() {
     let t = bench(1, &[1]);
     let mut written = t.partition.append_internal(batch(None), NOW).unwrap();
     assert_eq!(state(&mut written.commit), Err(TryRecvError::Empty));
@@ -265,7 +261,7 @@ fn with_flush_messages_of_three_the_third_message_waits() {
 }
 
 #[test]
-fn a_clean_close_answers_those_who_wait() {
+fn clean_close_completes_waiters() {
     let t = bench(1, &[1]);
     let mut waiting = t.produce(Acks::Leader).unwrap();
     t.partition.close_clean(NOW).unwrap();
@@ -273,7 +269,7 @@ fn a_clean_close_answers_those_who_wait() {
 }
 
 #[test]
-fn a_partition_that_is_deleted_keeps_nobody_waiting() {
+fn deleting_the_partition_fails_waiters() {
     let t = bench(1, &[1]);
     let mut waiting = t.produce(Acks::Leader).unwrap();
     t.partition.go_offline_with(ErrorCode::UnknownTopicOrPartition);
@@ -283,7 +279,7 @@ fn a_partition_that_is_deleted_keeps_nobody_waiting() {
 }
 
 #[test]
-fn a_range_that_is_cut_while_it_is_checked_is_read_again() {
+fn rereads_a_range_that_is_truncated_during_validation() {
     let t = bench(1000, &[1]);
     (0..2).for_each(|_| drop(t.produce(Acks::Leader).unwrap()));
     let t = t.started_again();
@@ -292,13 +288,13 @@ fn a_range_that_is_cut_while_it_is_checked_is_read_again() {
     assert!(slice.is_unchecked());
     t.partition.lock().log.truncate_to(Offset(1), NOW).unwrap();
     assert!(t.partition.checked(&slice, cuts).unwrap().is_none());
-    assert!(!t.partition.is_offline(), "the disk has no fault");
+    assert!(!t.partition.is_offline(), "the disk did not fail");
     let left = t.partition.read(&FROM_THE_START).unwrap().records.unwrap();
     assert_eq!(left.len, slice.len / 2);
 }
 
 #[test]
-fn a_damaged_index_of_transactions_is_no_fault_of_the_disk() {
+fn corrupt_transaction_index_is_not_a_disk_failure() {
     let t = bench(1000, &[1]);
     t.produce(Acks::Leader).unwrap();
     std::fs::write(t.partition.log_dir().join("t-0/00000000000000000000.txnindex"), "torn").unwrap();
@@ -310,14 +306,14 @@ fn a_damaged_index_of_transactions_is_no_fault_of_the_disk() {
 
 #[test]
 fn an_idle_partition_takes_few_bytes() {
-    // 100,000 of them are to fit into 200 MB with everything else. What only some partitions need goes behind a pointer.
+    // 100,000 partitions must fit into 200 MB in total. State that only some partitions need belongs behind a pointer.
     assert!(size_of::<Partition>() <= 352, "{} bytes", size_of::<Partition>());
     let image = size_of::<logbus_state::metadata::PartitionImage>();
     assert!(image <= 112, "{image} bytes");
 }
 
 #[test]
-fn what_follows_a_batch_that_was_turned_away_is_turned_away_with_it() {
+fn batch_after_a_rejected_batch_gets_the_same_error() {
     let t = bench(1000, &[1]);
     let send = |sequence| t.send(batch(Some(sequence)), Acks::Leader).map(|appended| appended.base_offset);
     let home = t.partition.home.load_full();
@@ -325,14 +321,14 @@ fn what_follows_a_batch_that_was_turned_away_is_turned_away_with_it() {
     home.room.ran_out(&home.log_dir);
     assert_eq!(send(1), Err(ErrorCode::KafkaStorageError));
     home.room.came_back(&home.log_dir);
-    assert_eq!(send(2), Err(ErrorCode::KafkaStorageError), "no gap: the one before it comes again");
+    assert_eq!(send(2), Err(ErrorCode::KafkaStorageError), "not a sequence gap: the previous batch will be retried");
     assert_eq!((send(1), send(2)), (Ok(Offset(1)), Ok(Offset(2))));
     assert_eq!(send(4), Err(ErrorCode::OutOfOrderSequenceNumber));
 }
 
-/// Told of a gap, librdkafka begins a new epoch and writes the first batch a second time.
+/// On OUT_OF_ORDER_SEQUENCE_NUMBER, librdkafka bumps its epoch and writes the first batch a second time.
 #[test]
-fn a_new_leader_tells_of_no_gap_while_batches_that_it_turned_away_are_on_their_way_back() {
+fn new_leader_reports_no_sequence_gap_while_rejected_batches_are_retried() {
     let t = bench(1000, &[1]);
     let send = |sequence| t.send(batch(Some(sequence)), Acks::All).map(|appended| appended.base_offset.get());
     let elect = |leader, epoch| {
@@ -343,12 +339,12 @@ fn a_new_leader_tells_of_no_gap_while_batches_that_it_turned_away_are_on_their_w
     let not_now = Err(ErrorCode::NotLeaderOrFollower);
     assert_eq!(send(0), Ok(0));
     elect(BrokerId(2), 4);
-    // The client has no answer for the first, and hears of the next election before this replica does.
+    // The client got no response for the first batch, and learns of the next election before this replica does.
     assert_eq!([send(0), send(1)], [not_now; 2]);
     elect(ME, 5);
     assert_eq!(send(2), not_now);
     assert_eq!([send(0), send(3)], [Ok(0), not_now]);
     assert_eq!([send(1), send(4)], [Ok(1), not_now]);
     assert_eq!([send(2), send(3), send(4)], [Ok(2), Ok(3), Ok(4)]);
-    assert_eq!(send(6), Err(ErrorCode::OutOfOrderSequenceNumber), "this gap is one");
+    assert_eq!(send(6), Err(ErrorCode::OutOfOrderSequenceNumber), "this is a real gap");
 }

@@ -1,9 +1,9 @@
-//! The largest timestamp that a batch claims to have, held against its records.
+//! Verifies the max timestamp in a batch header against the batch's records.
 //!
-//! Retention, the time index and the search by time go by that claim, and a few client libraries write 0 there, or the time
-//! of the first record. Kafka reads the records of every batch (`LogValidator`). Here records that are not compressed are
-//! walked as well, which costs next to nothing behind the checksum. Those that are compressed are read where the claim
-//! cannot be true, and else as samples: a library that writes it wrongly does so in all of its batches.
+//! Retention, the time index and lookups by timestamp rely on that field, and some client libraries set it to 0 or to
+//! the first record's timestamp. Kafka reads the records of every batch (`LogValidator`). logbus does the same for
+//! uncompressed batches, which costs almost nothing after the checksum. Compressed batches are read if the header value
+//! is impossible, and are otherwise sampled: a library that gets it wrong does so in all of its batches.
 
 use std::sync::atomic::{AtomicU8, Ordering};
 
@@ -12,14 +12,14 @@ use logbus_state::produce::AcceptedBatch;
 use logbus_wire::batch::{BatchHeader, HEADER_LEN, RecordsIter, max_timestamp};
 use logbus_wire::compression::Codec;
 
-/// Compressed batches that are read before a partition's producers are believed.
+/// Number of compressed batches to verify before a partition's producers are trusted.
 const READ_AT_FIRST: u8 = 8;
-/// Those that are read after a false claim.
+/// Number of compressed batches to verify after a wrong header.
 const READ_AFTER_A_LIE: u8 = u8::MAX;
-/// One in so many is read of those that are believed, as the lowest bits of its checksum have it.
+/// Once producers are trusted, one in this many batches is verified, selected by the low bits of its checksum.
 const SAMPLE: u32 = 64;
 
-/// Whether the claims of a partition's producers are believed.
+/// Tracks whether the max timestamps from a partition's producers are trusted.
 #[derive(Debug)]
 pub(super) struct Belief(AtomicU8);
 
@@ -30,8 +30,8 @@ impl Default for Belief {
 }
 
 impl Belief {
-    /// Puts the largest timestamp that the records have into the header of a batch, unless the broker's own time goes there.
-    /// `limit` is what it may decompress to. Records that cannot be read say nothing.
+    /// Sets the header's max timestamp from the records, unless the topic uses `LogAppendTime`. `limit` is the maximum
+    /// decompressed size. If the records cannot be read, the header is left unchanged.
     pub(super) fn correct(&self, batch: &mut AcceptedBatch, limit: usize) {
         let header = &batch.header;
         if batch.log_append_time.is_some() {
@@ -58,7 +58,7 @@ impl Belief {
         is_impossible || self.0.load(Ordering::Relaxed) > 0 || header.crc.is_multiple_of(SAMPLE)
     }
 
-    /// Notes what came of a look. Two at the same time may count as one.
+    /// Records the result of a verification. Two concurrent results may count as one.
     fn learn(&self, is_true: bool) {
         let left = self.0.load(Ordering::Relaxed);
         self.0.store(if is_true { left.saturating_sub(1) } else { READ_AFTER_A_LIE }, Ordering::Relaxed);
@@ -71,7 +71,7 @@ fn max_compressed(header: &BatchHeader, bytes: &[u8], limit: usize) -> Option<Ti
     records.try_fold(TimestampMs::NONE, |max, record| Some(max.max(record.ok()?.timestamp)))
 }
 
-/// The checksum of a batch whose header is another one than in its bytes.
+/// Returns the checksum of a batch with its header replaced by `header`.
 fn crc_with(header: &BatchHeader, bytes: &[u8]) -> u32 {
     let head = header.encode();
     let mut digest = crc_fast::Digest::new(crc_fast::CrcAlgorithm::Crc32Iscsi);
@@ -89,7 +89,7 @@ mod tests {
 
     const LIMIT: usize = 1 << 20;
 
-    /// A batch of records with these times, which claims that `max` is the largest.
+    /// Builds a batch of records with these timestamps, whose header claims that `max` is the largest.
     fn claimed(codec: Codec, times: &[i64], max: i64) -> AcceptedBatch {
         let options = BuilderOptions { compression: Compression::of(codec), ..BuilderOptions::default() };
         let mut builder = BatchBuilder::new(options);
@@ -105,7 +105,7 @@ mod tests {
         AcceptedBatch { header, bytes: bytes.into(), log_append_time: None, terms: TransactionTerms::default() }
     }
 
-    /// The largest timestamp that goes into the log for it, with a good checksum.
+    /// Returns the max timestamp that would be written to the log, after validating the checksum.
     fn corrected(belief: &Belief, mut batch: AcceptedBatch) -> i64 {
         belief.correct(&mut batch, LIMIT);
         let mut written = batch.bytes.to_vec();
@@ -114,7 +114,7 @@ mod tests {
     }
 
     #[test]
-    fn the_largest_timestamp_is_that_of_the_records_whatever_the_header_claims() {
+    fn max_timestamp_comes_from_the_records() {
         for codec in [Codec::None, Codec::Gzip, Codec::Lz4, Codec::Snappy, Codec::Zstd] {
             for claim in [-1, 0, 1_000, 1_007, i64::MAX] {
                 let belief = Belief::default();
@@ -128,26 +128,30 @@ mod tests {
     }
 
     #[test]
-    fn the_brokers_own_time_needs_no_records() {
+    fn log_append_time_skips_the_records() {
         let mut batch = claimed(Codec::None, &[1_000, 1_007], 0);
         batch.log_append_time = Some(TimestampMs(5));
         Belief::default().correct(&mut batch, LIMIT);
-        assert_eq!(batch.header.max_timestamp, TimestampMs(0), "the log stamps it");
+        assert_eq!(batch.header.max_timestamp, TimestampMs(0), "the log sets the timestamp");
     }
 
     #[test]
-    fn honest_producers_are_believed_and_one_lie_ends_that() {
+    fn trusts_producers_until_a_header_is_wrong() {
         let belief = Belief::default();
         let honest = || claimed(Codec::Lz4, &[1_000, 1_007], 1_007);
         (0..READ_AT_FIRST).for_each(|_| assert_eq!(corrected(&belief, honest()), 1_007));
         assert!(!belief.doubts(&BatchHeader { crc: 1, ..honest().header }));
-        assert!(belief.doubts(&BatchHeader { crc: SAMPLE, ..honest().header }), "now and then one is read");
-        assert_eq!(corrected(&belief, claimed(Codec::Lz4, &[1_000, 1_007], 0)), 1_007, "it cannot be true");
+        assert!(belief.doubts(&BatchHeader { crc: SAMPLE, ..honest().header }), "some batches are sampled");
+        assert_eq!(
+            corrected(&belief, claimed(Codec::Lz4, &[1_000, 1_007], 0)),
+            1_007,
+            "an impossible value is always verified"
+        );
         assert!(belief.doubts(&BatchHeader { crc: 1, ..honest().header }));
     }
 
     #[test]
-    fn records_that_cannot_be_read_say_nothing() {
+    fn unreadable_records_leave_the_header_unchanged() {
         let mut batch = claimed(Codec::None, &[1_000], 1_000);
         batch.header.record_count = 9;
         assert_eq!(max_timestamp(&batch.header, &batch.bytes[HEADER_LEN..]), None);

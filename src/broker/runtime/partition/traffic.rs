@@ -1,6 +1,6 @@
-//! What clients wrote and read.
+//! Per-partition client traffic counters.
 
-/// What clients wrote to a partition and read from it, since this broker holds it.
+/// Client traffic to and from a partition since this broker began hosting it.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Traffic {
     /// Bytes of record batches written.
@@ -9,9 +9,9 @@ pub struct Traffic {
     pub records_in: u64,
     /// Bytes of record batches read.
     pub bytes_out: u64,
-    /// Requests that wrote.
+    /// Number of write requests.
     pub writes: u64,
-    /// Requests that read records.
+    /// Number of requests that read records.
     pub reads: u64,
 }
 

@@ -1,4 +1,5 @@
-//! What a partition asks of transactions beside the append itself: their first batch needs the word of a coordinator.
+//! Transaction verification: a partition accepts the first batch of a transaction only after the coordinator has
+//! verified it.
 
 use super::{Inner, Partition};
 use logbus_model::{ErrorCode, ProducerEpoch, ProducerId, TimestampMs};
@@ -6,11 +7,11 @@ use logbus_state::partition::Ticket;
 use logbus_state::produce::AcceptedBatch;
 
 impl Partition {
-    /// Whether a producer's transaction is open here: if not, the ticket under which its first batch is taken, once its
-    /// coordinator has vouched for it.
+    /// Returns `None` if the producer's transaction is open on this partition. Otherwise starts a verification and
+    /// returns its ticket, which admits the first batch once the coordinator has verified the transaction.
     ///
     /// # Errors
-    /// INVALID_PRODUCER_EPOCH of a producer that was fenced; those of [`Partition::check_online`].
+    /// INVALID_PRODUCER_EPOCH if the producer was fenced, and the errors of [`Partition::check_online`].
     pub fn needs_word_for(&self, producer: ProducerId, epoch: ProducerEpoch) -> Result<Option<Ticket>, ErrorCode> {
         self.check_online()?;
         let mut inner = self.lock();
@@ -23,7 +24,7 @@ impl Partition {
         Ok(Some(inner.clients.get_or_insert_default().verifications.begin(producer, TimestampMs::steady())))
     }
 
-    /// Whether the first batch of a transaction is taken under `ticket` now.
+    /// Returns whether the first batch of a transaction would be accepted with `ticket`.
     pub fn admits(&self, producer: ProducerId, epoch: ProducerEpoch, ticket: Ticket) -> bool {
         let inner = self.lock();
         inner.is_open(producer, epoch) || inner.is_admitted(producer, Some(ticket))
@@ -40,7 +41,7 @@ impl Inner {
         entry.is_some_and(|entry| entry.txn_first_offset.is_some() && entry.epoch == epoch)
     }
 
-    /// Refuses the first batch of a transaction that no coordinator vouched for.
+    /// Rejects the first batch of a transaction that its coordinator has not verified.
     #[inline]
     pub(super) fn check_vouched(&self, batch: &AcceptedBatch) -> Result<(), ErrorCode> {
         let header = &batch.header;

@@ -1,4 +1,4 @@
-//! What keeps a partition's log in order: syncs, marks, retention, rest.
+//! Maintenance of a partition's log: syncs, checkpoints, retention and releasing idle resources.
 
 use std::sync::Arc;
 use std::time::Instant;
@@ -9,7 +9,7 @@ use logbus_log::{DeletedSegment, FlushTicket, Log, LogError};
 use logbus_model::{ErrorCode, LeaderEpoch, Offset, TimestampMs};
 
 impl Partition {
-    /// Tells that the partition has left its rest, and that its log needs a mark.
+    /// Reports the partition as active to maintenance, and requests a written-offset checkpoint if one is due.
     pub(super) fn stir(&self, inner: &mut Inner) {
         if !inner.stirred {
             inner.stirred = true;
@@ -21,9 +21,9 @@ impl Partition {
         }
     }
 
-    /// Tells the bound on the page cache of what was appended since it was last told, once that is `least` bytes.
+    /// Reports newly appended ranges to the page cache limit, once they total at least `min_bytes`.
     pub fn tell_appended(&self, least: u64) -> Result<(), LogError> {
-        // Asked of every partition that moves, every second: no lock where nobody wants to know.
+        // This is called every second for each active partition, so avoid the lock if there is no limit.
         if self.background.page_cache.is_none() {
             return Ok(());
         }
@@ -37,7 +37,7 @@ impl Partition {
         Ok(())
     }
 
-    /// Marks the log where it ends (`Log::mark`), and gives the offset.
+    /// Marks the log as written up to its end (`Log::mark`), and returns that offset.
     pub fn mark(&self) -> Result<Offset, LogError> {
         let mut inner = self.inner.lock();
         inner.asked_for_mark = false;
@@ -47,9 +47,11 @@ impl Partition {
         Ok(inner.log.marked())
     }
 
-    /// Gives back the files that nobody reads, and all files and indexes if the log did not grow since it ended at
-    /// `seen`. `Ok(None)` when the partition came to rest: everything is on disk, and the next append or read tells of
-    /// it anew. Else where the log ends.
+    /// Releases the files of closed segments. If the log end offset still equals `seen`, releases all files and
+    /// indexes.
+    ///
+    /// Returns `Ok(None)` if the partition is now idle: everything is on disk, and the next append or read reports it
+    /// as active again. Otherwise returns the log end offset.
     pub fn rest(&self, seen: Option<Offset>) -> Result<Option<Offset>, LogError> {
         let mut inner = self.inner.lock();
         if inner.unopened.is_some() {
@@ -70,7 +72,7 @@ impl Partition {
         Ok(None)
     }
 
-    /// Waits a little for the appends that the next sync should cover, too.
+    /// Waits briefly for more appends, so that the next sync covers them too.
     pub fn gather(&self) {
         let mut inner = self.inner.lock();
         while let Some(until) = inner.commits.gathers(Instant::now()) {
@@ -78,11 +80,12 @@ impl Partition {
         }
     }
 
-    /// Makes durable what stands in the log now, after `prepare`, without the partition's lock: appends go on
-    /// meanwhile. The appends that waited for it are told, and readers see them.
+    /// Calls `prepare`, and then syncs the log's current contents. The partition lock is not held during the sync, so
+    /// appends continue. Afterwards the appends that waited for it complete and become visible to readers.
     ///
     /// # Errors
-    /// A disk fault. The log is fenced then; the caller takes the partition out of service, which ends every wait.
+    /// Fails on an I/O error, after which the log is fenced. The caller must take the partition offline, which fails
+    /// all waiters.
     pub fn sync(
         self: &Arc<Self>,
         now: TimestampMs,
@@ -121,7 +124,8 @@ impl Partition {
         Ok(())
     }
 
-    /// Tells those whom a sync covered, and has the flusher come again for those who came after.
+    /// Completes the waiters that a sync covered, and resubmits the partition to the flusher if later appends are
+    /// waiting.
     pub(super) fn settle(self: &Arc<Self>, (durable, again): (Durable, bool)) {
         if again {
             self.home.load().flusher.submit(Arc::clone(self));
@@ -129,10 +133,10 @@ impl Partition {
         durable.tell();
     }
 
-    /// Closes the log in order.
+    /// Closes the log cleanly.
     ///
     /// # Errors
-    /// A disk fault: the directory must not be marked clean.
+    /// Fails on an I/O error, in which case the directory must not be marked clean.
     pub fn close_clean(self: &Arc<Self>, now: TimestampMs) -> Result<(), LogError> {
         let settled = {
             let _one_at_a_time = self.syncing.lock();
@@ -146,10 +150,12 @@ impl Partition {
         Ok(())
     }
 
-    /// Deletes records below `offset` (DeleteRecords); -1 is the high watermark. Gives the new log start offset.
+    /// Deletes the records below `offset` (DeleteRecords), where -1 means the high watermark. Returns the new log start
+    /// offset.
     ///
     /// # Errors
-    /// OFFSET_OUT_OF_RANGE above the high watermark, POLICY_VIOLATION on a topic that only compacts.
+    /// OFFSET_OUT_OF_RANGE above the high watermark, and POLICY_VIOLATION if the topic's `cleanup.policy` is only
+    /// `compact`.
     pub fn delete_records(&self, offset: i64) -> Result<Offset, ErrorCode> {
         self.check_online()?;
         let mut inner = self.inner.lock();
@@ -168,12 +174,12 @@ impl Partition {
         Ok(inner.log.start_offset())
     }
 
-    /// Whether a leader raised the log's start since this was asked last.
+    /// Returns whether the leader has advanced the log start offset since the last call.
     pub fn take_raised_start(&self) -> bool {
         std::mem::take(&mut self.inner.lock().start_raised)
     }
 
-    /// Applies retention; the segments that went, for the log.
+    /// Applies retention and returns the deleted segments, for logging.
     pub fn retain(&self, now: TimestampMs) -> Result<Vec<DeletedSegment>, LogError> {
         let mut inner = self.inner.lock();
         if inner.log.made().is_none() {
@@ -186,7 +192,7 @@ impl Partition {
         if !deleted.is_empty() {
             self.stir(&mut inner);
         }
-        // Where room is lacking, `file.delete.delay.ms` is not waited for.
+        // On a full disk, do not wait for `file.delete.delay.ms`.
         let is_urgent = self.home.load().room.is_full();
         let retired = inner.log.take_retired(if is_urgent { TimestampMs(i64::MAX) } else { now });
         drop(inner);

@@ -25,7 +25,8 @@ impl Replicas {
         self.write_lowered(dir);
     }
 
-    /// Lowers the checkpoints in `log_dir` to a log that was just opened or truncated, and that nobody else can append to.
+    /// Lowers the checkpoints in `log_dir` to match a log that was just opened or truncated, and that no other thread
+    /// can append to.
     pub(crate) fn lower_checkpoints(&self, log_dir: &Path, name: &TopicPartition, log: &mut Log) {
         let Some(dir) = self.dirs.at(log_dir) else { return };
         dir.checkpoints().lock().lower_to(name, log);
@@ -44,12 +45,12 @@ impl Replicas {
         self.check_written(dir, written);
     }
 
-    /// Writes down where logs begin whose start was raised to the middle of a segment: what was deleted must not be there
-    /// again after a start. To be called before anybody is told of it.
+    /// Checkpoints log start offsets that were advanced into a segment, so that deleted records do not reappear after a
+    /// restart. Call it before reporting the new offsets.
     pub fn note_log_starts<'a>(&self, partitions: impl IntoIterator<Item = &'a Partition>) {
         let mut changed = Vec::new();
         for partition in partitions {
-            // The lock keeps a move or a deletion from ending meanwhile.
+            // The lock prevents a move or a deletion from completing meanwhile.
             let inner = partition.lock();
             let Some(dir) = self.dirs.at(&partition.log_dir()).filter(|_| !partition.is_gone()) else { continue };
             let line = inner.log.made().map_or(Offset::ZERO, log_start_line);
@@ -67,7 +68,7 @@ impl Replicas {
     fn check_written(&self, dir: &LogDir, written: Result<(), LogError>) {
         if let Err(fault) = written {
             if !fault.is_full() {
-                error!(error = %fault, "cannot write a checkpoint");
+                error!(error = %fault, "cannot write a checkpoint file");
             }
             self.judge_fault(dir, &fault);
         }

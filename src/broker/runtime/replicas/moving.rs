@@ -1,5 +1,4 @@
-//! The copies of replicas that move between log directories, as far as the directories' checkpoints and names go; those that
-//! the last run left are found again here.
+//! Checkpoints and directory names of future logs, and the recovery of those left by the previous run.
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -16,28 +15,29 @@ use logbus_state::metadata::DirectoryId;
 use logbus_state::moves::Move;
 
 impl Replicas {
-    /// The directory of a partition that is made now. Where its log stands, if it does; a copy of it may have to take
-    /// the log's place first, because the last run was killed between two names (`LogManager.recoverAbandonedFutureLogs`).
+    /// Chooses the log directory for a partition that is being created: the one that holds its log, if any. If the
+    /// broker was killed between the two renames of a swap, the future log is promoted first
+    /// (`LogManager.recoverAbandonedFutureLogs`).
     ///
-    /// `None` if the log may lie in a directory that is out of service. One that is made anew elsewhere would be empty, and
-    /// the controller could have it lead (KIP-858, `Partition.createLogInAssignedDirectoryId`).
+    /// Returns `None` if the log may be in an offline directory. A new log elsewhere would be empty, and the controller
+    /// could elect it as the leader (KIP-858, `Partition.createLogInAssignedDirectoryId`).
     pub(super) fn dir_for(&self, name: &TopicPartition, topic_id: Uuid, known: Option<Uuid>) -> Option<&LogDir> {
         let is_out_of_reach =
             !self.dirs.is_whole() && known.is_some_and(|id| id != DirectoryId::UNASSIGNED && !self.dirs.is_online(id));
         if is_out_of_reach && known.is_some_and(|id| !DirectoryId::is_reserved(id)) {
-            // What stands elsewhere under its name is older: it was left there by a move.
+            // A log with this name in another directory is a stale leftover of a move.
             return None;
         }
         if let Some(dir) = self.dirs.holding(name, known) {
             return Some(dir);
         }
         if let Some(dir) = self.dirs.holding_future(name, known) {
-            // The current log may lie in a directory that is not there; but if the controller was told of the copy's
-            // directory, the copy has all that the log had.
+            // The current log may be in an offline directory. But if the controller knows the future log's directory,
+            // the future log is complete.
             let alone = known == Some(dir.id()) || self.dirs.is_whole();
             match alone.then(|| promote(dir, name, topic_id)) {
                 Some(Ok(true)) => return Some(dir),
-                Some(Err(fault)) => error!(partition = %name, error = %fault, "the copy of its log cannot be used"),
+                Some(Err(fault)) => error!(partition = %name, error = %fault, "cannot use the future log"),
                 _ => {}
             }
         }
@@ -48,17 +48,18 @@ impl Replicas {
         self.dirs.place(known.or_else(|| self.futures.take_preferred(name)))
     }
 
-    /// Goes on with the move of a partition that was just made in `dir`, if the last run left a copy of it elsewhere.
+    /// Resumes the move of a partition that was just created in `dir`, if the previous run left a future log for it.
     pub(super) fn resume_move(&self, partition: &Arc<Partition>, dir: &LogDir) {
         let name = partition.name();
         while let Some(other) = self.dirs.holding_future(name, None) {
             let Some(copy) = other.future(name) else { return };
             match files::read_partition_metadata(&copy) {
                 Ok(Some(id)) if id == partition.topic_id() => {}
-                // A start replays the life of every topic: it may belong to a later one of that name.
+                // Startup replays the history of every topic, so the future log may belong to a later topic with this
+                // name.
                 Ok(_) => return,
                 Err(fault) => {
-                    error!(partition = %name, error = %fault, "the copy of its log cannot be used");
+                    error!(partition = %name, error = %fault, "cannot use the future log");
                     return;
                 }
             }
@@ -68,34 +69,34 @@ impl Replicas {
             } else if partition.is_unopened() {
                 self.begin_move(partition, other, copy);
             } else {
-                // The log that it was copied from is not here: it may lie in a directory that failed.
-                warn!(partition = %name, dir = %copy.display(), "the copy of a log that is not here was left alone");
+                // The current log is missing. It may be in a failed directory.
+                warn!(partition = %name, dir = %copy.display(), "ignoring a future log whose current log is missing");
             }
         }
     }
 
-    /// Begins a move to a directory, or goes on with one, with the copy in `path`.
+    /// Starts or resumes a move to a directory, with the future log in `path`.
     pub fn begin_move(&self, partition: &Arc<Partition>, to: &LogDir, path: PathBuf) {
         to.count(1);
         self.futures.begin(Arc::clone(partition), Arc::clone(&self.homes[to.path()]), to.id(), path);
         if partition.is_offline()
             && let Some(future) = self.futures.of(partition.replica_key())
         {
-            // It was deleted meanwhile, and nobody else will see to the copy.
+            // The partition was deleted in the meantime, and nothing else would remove the future log.
             self.drop_copy(&future);
         }
     }
 
-    /// Makes a new copy's place in a directory. `None` if the topic's name is too long for it.
+    /// Returns the path for a new future log in a directory, or `None` if the topic name is too long for one.
     pub fn new_copy(&self, name: &TopicPartition, to: &LogDir) -> Option<PathBuf> {
         let dir_name = files::future_dir_name(name)?;
-        // Lines of an earlier life of the partition in that directory say nothing of the copy.
+        // Entries from an earlier log of this partition in that directory do not apply to the future log.
         self.forget_checkpoints(to, name);
         Some(to.path().join(dir_name))
     }
 
-    /// Gives up a copy, and has its files removed. Waits for what is being done about it. What was known of the move, or
-    /// `None` if it came to its end before.
+    /// Cancels a move and schedules the future log for deletion, after waiting for the running step. Returns the state
+    /// of the move, or `None` if it had already completed.
     pub fn drop_copy(&self, future: &FutureReplica) -> Option<Move> {
         let partition = future.partition();
         let (moving, copied) = {
@@ -106,13 +107,13 @@ impl Replicas {
             dir.count(-1);
             dir.checkpoints().lock().forget(partition.name());
         }
-        info!(partition = %partition.name(), to = %future.log_dir().display(), %copied, "the move to another log directory was given up");
+        info!(partition = %partition.name(), to = %future.log_dir().display(), %copied, "cancelled the move to another log directory");
         self.bury_dir(partition, future.path());
         Some(moving)
     }
 
-    /// Puts where a copy stands into its directory's checkpoints: they have one line for a log and its copy, as Kafka's do, since
-    /// the two never lie in the same directory.
+    /// Copies a future log's offsets into the checkpoints of its directory. As in Kafka, future logs use the same
+    /// entries as current logs, because the two are never in the same directory.
     pub fn note_copy(&self, future: &FutureReplica, log: &Log) {
         let Some(dir) = self.dirs.at(future.log_dir()) else { return };
         let mut checkpoints = dir.checkpoints().lock();
@@ -122,7 +123,7 @@ impl Replicas {
         checkpoints.written.set(name, log.marked());
     }
 
-    /// Writes what a start must know of a copy that is about to be the partition's log.
+    /// Writes the checkpoints that a restart needs for a future log that is about to become the current log.
     pub fn note_before_swap(&self, future: &FutureReplica, log: &Log, high_watermark: Offset) -> Result<(), LogError> {
         self.note_copy(future, log);
         let Some(dir) = self.dirs.at(future.log_dir()) else { return Ok(()) };
@@ -135,7 +136,7 @@ impl Replicas {
         checkpoints.write_high_watermarks(dir.path())
     }
 
-    /// Takes that a partition's log lies in another directory now than in `from`, and has the former one removed.
+    /// Completes a partition's move out of `from`, and schedules the old log for deletion.
     pub fn moved(&self, partition: &Partition, from: &Path, deleted_dir: Option<PathBuf>) {
         self.futures.forget(partition.replica_key());
         if let Some(deleted_dir) = deleted_dir {
@@ -146,7 +147,7 @@ impl Replicas {
         self.forget_checkpoints(dir, partition.name());
     }
 
-    /// Has nothing more done about a copy, whose files stay.
+    /// Stops a move and keeps the future log's files.
     pub fn leave_copy(&self, future: &FutureReplica) {
         let was_there = self.futures.forget(future.partition().replica_key()).is_some();
         if let Some(dir) = self.dirs.at(future.log_dir()).filter(|_| was_there) {
@@ -154,7 +155,7 @@ impl Replicas {
         }
     }
 
-    /// Removes the copies that the last run left of partitions that are not here any more.
+    /// Deletes the future logs that the previous run left for partitions that are no longer on this broker.
     pub(super) fn bury_orphaned_copies(&self) {
         for dir in self.dirs.iter().filter(|dir| !dir.is_offline()) {
             for name in dir.unclaimed_futures() {
@@ -165,19 +166,19 @@ impl Replicas {
                     self.forget_checkpoints(dir, &name);
                 }
                 if matches!((&held, &of), (Ok(held), Ok(Some(id))) if held.topic_id() == *id) {
-                    warn!(partition = %name, dir = %copy.display(), "the copy of a log that is not here was left alone");
+                    warn!(partition = %name, dir = %copy.display(), "ignoring a future log whose current log is missing");
                     continue;
                 }
-                info!(partition = %name, dir = %copy.display(), "the copy of a log that is gone is removed");
+                info!(partition = %name, dir = %copy.display(), "deleting an orphaned future log");
                 if let Err(e) = std::fs::remove_dir_all(&copy) {
-                    warn!(dir = %copy.display(), error = %e, "cannot remove the copy of a log that is gone");
+                    warn!(dir = %copy.display(), error = %e, "cannot delete an orphaned future log");
                 }
             }
         }
     }
 }
 
-/// Gives a copy the partition's name, if it is of this topic.
+/// Renames a future log to become the current log, if it belongs to this topic.
 fn promote(dir: &LogDir, name: &TopicPartition, topic_id: Uuid) -> Result<bool, LogError> {
     let Some(copy) = dir.future(name) else { return Ok(false) };
     if files::read_partition_metadata(&copy)? != Some(topic_id) {
@@ -188,11 +189,12 @@ fn promote(dir: &LogDir, name: &TopicPartition, topic_id: Uuid) -> Result<bool, 
     files::sync_dir(dir.path())?;
     dir.claim_future(name);
     dir.release(name);
-    info!(partition = %name, dir = %dir.path().display(), "the copy of a move that was nearly done took the log's place");
+    info!(partition = %name, dir = %dir.path().display(), "completed an interrupted move by promoting the future log to the current log");
     Ok(true)
 }
 
-/// The line of a log in `log-start-offset-checkpoint`: only those whose start is not their first segment's base need it.
+/// Returns a log's entry for `log-start-offset-checkpoint`. It is zero unless the log start offset is above the base
+/// offset of the first segment.
 pub fn log_start_line(log: &Log) -> Offset {
     let start = log.start_offset();
     if log.segments().next().is_some_and(|(base, _)| start > base) { start } else { Offset::ZERO }

@@ -1,4 +1,4 @@
-//! Partitions that leave this broker, and their directories.
+//! Removes partitions and their directories from this broker.
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -13,9 +13,9 @@ use logbus_log::files;
 use logbus_model::{ErrorCode, PartitionId, TimestampMs, TopicPartition, Uuid};
 
 impl Replicas {
-    /// Lets go of a partition; `deleted` also removes its data. The controller's word does not wait for a log that is
-    /// opened right now, which may take long: the partition is taken down behind that, and one that is to have its name
-    /// waits.
+    /// Removes a partition, and also deletes its data if `deleted` is set. If its log is being opened, which can take
+    /// long, the removal finishes on another thread so that metadata updates are not blocked. A new partition with the
+    /// same name waits for that thread.
     pub fn remove(&self, topic_id: Uuid, partition: PartitionId, deleted: bool) {
         let Ok(gone) = self.by_id(topic_id, partition) else { return };
         self.unindex(&gone);
@@ -35,11 +35,11 @@ impl Replicas {
         }
     }
 
-    /// Waits until an earlier partition of that name has given up its directory.
+    /// Waits until an earlier partition with this name has released its directory.
     pub(super) fn wait_for_leaving(&self, name: &TopicPartition) {
         let leaving = self.leaving.lock().remove(name);
         if let Some(Err(_)) = leaving.map(JoinHandle::join) {
-            error!(partition = %name, "an earlier partition of that name was not taken down in order");
+            error!(partition = %name, "the removal of an earlier partition with this name did not complete");
         }
     }
 
@@ -61,8 +61,8 @@ impl Replicas {
 
     fn take_down(&self, gone: &Partition, was_opened: bool, deleted: bool) {
         gone.go_offline_with(ErrorCode::UnknownTopicOrPartition);
-        // A start replays the life of every topic, also of one whose name another took over since: files and lines of
-        // a log that was not looked at yet may be the other's.
+        // Startup replays the history of every topic, including deleted topics whose name was reused. The files and
+        // checkpoint entries of an unopened log may belong to the later topic.
         let path = gone.log_dir().join(gone.name().to_string());
         let is_its_own =
             was_opened || matches!(files::read_partition_metadata(&path), Ok(Some(id)) if id == gone.topic_id());
@@ -81,7 +81,7 @@ impl Replicas {
         }
     }
 
-    /// Renames a deleted partition's directory, so that its name is free at once; the files go later.
+    /// Renames a deleted partition's directory, which frees its name immediately. The files are deleted later.
     fn mark_deleted(&self, gone: &Partition) {
         self.bury_dir(gone, &gone.log_dir().join(gone.name().to_string()));
     }
@@ -90,21 +90,21 @@ impl Replicas {
         let deleted_dir = path.with_file_name(files::delete_dir_name(gone.name()));
         match std::fs::rename(path, &deleted_dir) {
             Ok(()) => {
-                info!(partition = %gone.name(), dir = %deleted_dir.display(), "log marked for deletion");
+                info!(partition = %gone.name(), dir = %deleted_dir.display(), "scheduled the log for deletion");
                 self.remove_later(gone, deleted_dir);
             }
             Err(e) if e.kind() == std::io::ErrorKind::NotFound => {}
-            Err(e) => error!(partition = %gone.name(), error = %e, "cannot mark the log for deletion"),
+            Err(e) => error!(partition = %gone.name(), error = %e, "cannot schedule the log for deletion"),
         }
     }
 
-    /// Has a renamed directory removed after `file.delete.delay.ms`.
+    /// Schedules a renamed directory for deletion after `file.delete.delay.ms`.
     pub(super) fn remove_later(&self, gone: &Partition, deleted_dir: PathBuf) {
         let delay = gone.config().log.file_delete_delay_ms;
         self.deleted_dirs.lock().push((TimestampMs::now() + delay, deleted_dir));
     }
 
-    /// Removes the directories of deleted partitions whose delay (`file.delete.delay.ms`) is over.
+    /// Deletes the directories of deleted partitions whose `file.delete.delay.ms` has passed.
     pub fn remove_deleted_dirs(&self, now: TimestampMs) {
         let due: Vec<PathBuf> = {
             let mut deleted_dirs = self.deleted_dirs.lock();

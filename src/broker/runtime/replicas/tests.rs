@@ -1,4 +1,4 @@
-//! Partitions come, are opened when they are wanted, and go, on real files.
+//! Tests creating, lazily opening and removing partitions, on real files.
 
 use bytes::Bytes;
 use smallvec::smallvec;
@@ -27,7 +27,7 @@ fn open(root: &Path) -> Arc<Replicas> {
     Replicas::new(ME, LogDirs::open(&[root.to_owned()], root, ME, "c").unwrap(), None)
 }
 
-/// Two directories, of which those in `there` can be opened.
+/// Opens two log directories, of which only those in `available` exist.
 fn open_two(root: &Path, there: &[&str]) -> Arc<Replicas> {
     let paths = ["a", "b"].map(|name| root.join(name));
     for (path, id) in paths.iter().zip([1001, 1002]).filter(|(path, _)| there.iter().any(|name| path.ends_with(name))) {
@@ -129,7 +129,7 @@ fn a_partition_has_no_directory_before_its_first_record() {
 }
 
 #[test]
-fn a_partition_has_no_log_in_memory_before_its_first_record_whatever_it_is_asked() {
+fn queries_do_not_allocate_the_log_of_an_empty_partition() {
     let root = tempfile::tempdir().unwrap();
     let replicas = open(root.path());
     let partition = place(&replicas, 1, 0);
@@ -146,7 +146,7 @@ fn a_partition_has_no_log_in_memory_before_its_first_record_whatever_it_is_asked
     assert_eq!(inner.log.offset_for_timestamp(NOW).unwrap(), None);
     assert!(inner.log.made().is_none());
 
-    // The log that the first append makes answers the same.
+    // The allocated log gives the same results.
     let ask = |log: &PartitionLog| {
         let ends = [-1, 0, 3, 4, 5].map(|epoch| log.end_offset_for_epoch(LeaderEpoch(epoch)));
         (log.epoch_at(Offset(0)), log.end_offset(), log.marked(), ends)
@@ -159,7 +159,7 @@ fn a_partition_has_no_log_in_memory_before_its_first_record_whatever_it_is_asked
 }
 
 #[test]
-fn a_log_on_the_disk_is_opened_when_it_is_first_wanted() {
+fn opens_an_existing_log_on_first_use() {
     let root = tempfile::tempdir().unwrap();
     let first = open(root.path());
     place(&first, 1, 0).append_internal(batch(10), NOW).unwrap();
@@ -168,7 +168,7 @@ fn a_log_on_the_disk_is_opened_when_it_is_first_wanted() {
     let replicas = open(root.path());
     let partition = place(&replicas, 1, 3);
     assert!(partition.is_unopened());
-    assert_eq!(partition.leader(), (ME, LeaderEpoch(3)), "the controller's word needs no log");
+    assert_eq!(partition.leader(), (ME, LeaderEpoch(3)), "applying metadata does not open the log");
     assert!(partition.is_unopened());
     assert_eq!(read(&partition, 0), Ok((true, Offset(1))));
     assert!(!partition.is_unopened());
@@ -179,7 +179,7 @@ fn a_log_on_the_disk_is_opened_when_it_is_first_wanted() {
 }
 
 #[test]
-fn the_controllers_word_is_taken_while_a_log_is_opened() {
+fn applies_metadata_while_a_log_is_being_opened() {
     use std::sync::mpsc::channel;
     use std::time::Duration;
     let root = tempfile::tempdir().unwrap();
@@ -194,7 +194,7 @@ fn the_controllers_word_is_taken_while_a_log_is_opened() {
         let partition = Arc::clone(&partition);
         std::thread::spawn(move || partition.check_online())
     };
-    // A writer finds a reader there once the opening has begun.
+    // Opening the FIFO for writing blocks until the log has started to open.
     let mut writer = std::fs::OpenOptions::new().write(true).open(&path).unwrap();
     let (done, wait) = channel();
     let told = Arc::clone(&replicas);
@@ -210,7 +210,7 @@ fn the_controllers_word_is_taken_while_a_log_is_opened() {
 }
 
 #[test]
-fn a_partition_that_goes_while_its_log_is_opened_holds_up_nobody_but_its_successor() {
+fn removal_during_an_open_blocks_only_the_successor() {
     use std::sync::mpsc::channel;
     use std::time::Duration;
     let root = tempfile::tempdir().unwrap();
@@ -232,7 +232,7 @@ fn a_partition_that_goes_while_its_log_is_opened_holds_up_nobody_but_its_success
         done.send(())
     });
     assert_eq!(wait.recv_timeout(Duration::from_secs(60)), Ok(()));
-    assert!(root.path().join("t-0").exists(), "the opener has its files in hand");
+    assert!(root.path().join("t-0").exists(), "the opening thread still uses the files");
 
     std::io::Write::write_all(&mut writer, &identity).unwrap();
     drop(writer);
@@ -242,8 +242,8 @@ fn a_partition_that_goes_while_its_log_is_opened_holds_up_nobody_but_its_success
     assert_eq!(successor.append_internal(batch(10), NOW).unwrap().base_offset, Offset(0));
 }
 
-/// Has the opening of the log stand still for as long as nobody says whose directory it is: the file that does, and what
-/// is to be written to it.
+/// Replaces `partition.metadata` with a FIFO, so that opening the log blocks. Returns its path and the contents to
+/// write to it.
 fn opening_stands_still(root: &Path) -> (PathBuf, Vec<u8>) {
     let path = root.join("t-0/partition.metadata");
     let identity = std::fs::read(&path).unwrap();
@@ -254,7 +254,7 @@ fn opening_stands_still(root: &Path) -> (PathBuf, Vec<u8>) {
 }
 
 #[test]
-fn logs_that_nobody_asks_for_are_opened_in_the_background() {
+fn opens_unused_logs_in_the_background() {
     let root = tempfile::tempdir().unwrap();
     let first = open(root.path());
     place(&first, 1, 0).append_internal(batch(10), NOW).unwrap();
@@ -263,13 +263,13 @@ fn logs_that_nobody_asks_for_are_opened_in_the_background() {
     let partition = place(&replicas, 1, 0);
     assert!(replicas.take_has_unopened() && !replicas.take_has_unopened());
     replicas.open_waiting(|| true, |_| ());
-    assert!(partition.is_unopened(), "told to stop, it opens nothing");
+    assert!(partition.is_unopened(), "nothing is opened after a stop");
     replicas.open_waiting(|| false, |_| ());
     assert!(!partition.is_unopened());
 }
 
 #[test]
-fn what_is_no_log_is_out_of_service_and_takes_no_other_with_it() {
+fn broken_log_does_not_take_its_directory_offline() {
     let root = tempfile::tempdir().unwrap();
     std::fs::create_dir(root.path().join("t-0")).unwrap();
     std::fs::write(root.path().join("t-0/partition.metadata"), "nonsense").unwrap();
@@ -282,7 +282,7 @@ fn what_is_no_log_is_out_of_service_and_takes_no_other_with_it() {
 }
 
 #[test]
-fn a_produce_that_meets_the_deletion_of_its_partition_leaves_the_directory_in_service() {
+fn produce_racing_with_deletion_keeps_the_directory_online() {
     let root = tempfile::tempdir().unwrap();
     let replicas = open(root.path());
     let found = place(&replicas, 1, 0);
@@ -293,11 +293,11 @@ fn a_produce_that_meets_the_deletion_of_its_partition_leaves_the_directory_in_se
     let other = place(&replicas, 2, 1);
     other.fault(&LogError::Io { action: "write to", path: root.path().into(), source: std::io::Error::other("lost") });
     replicas.partition_failed(&other);
-    assert!(replicas.dirs().iter().all(|dir| dir.is_offline()), "a fault is one");
+    assert!(replicas.dirs().iter().all(|dir| dir.is_offline()), "an I/O error does take it offline");
 }
 
 #[test]
-fn the_replayed_life_of_an_earlier_topic_leaves_the_files_of_its_successor_alone() {
+fn replaying_a_deleted_topic_keeps_its_successors_files() {
     let root = tempfile::tempdir().unwrap();
     let first = open(root.path());
     place(&first, 2, 0).append_internal(batch(10), NOW).unwrap();
@@ -311,7 +311,7 @@ fn the_replayed_life_of_an_earlier_topic_leaves_the_files_of_its_successor_alone
     place(&replicas, 1, 0);
     replicas.remove(Uuid(1), 0, true);
     let partition = place(&replicas, 2, 0);
-    // The earlier one still waits to be opened.
+    // The earlier partition is still queued for opening.
     replicas.open_waiting(|| false, |_| panic!("nothing is broken"));
     assert_eq!(partition.lock().log.start_offset(), Offset(1));
     assert_eq!(partition.lock().log.end_offset(), Offset(1));
@@ -319,11 +319,11 @@ fn the_replayed_life_of_an_earlier_topic_leaves_the_files_of_its_successor_alone
     replicas.started();
     replicas.remove(Uuid(2), 0, true);
     let dir = replicas.dirs().iter().next().unwrap();
-    assert_eq!(dir.checkpoints().lock().log_starts.get(&name), Offset::ZERO, "a deleted topic's lines go with it");
+    assert_eq!(dir.checkpoints().lock().log_starts.get(&name), Offset::ZERO, "a deleted topic's entries are removed");
 }
 
 #[test]
-fn a_chore_that_comes_late_to_a_deleted_partition_writes_nothing_into_its_successors_directory() {
+fn late_maintenance_does_not_write_into_the_successors_directory() {
     let root = tempfile::tempdir().unwrap();
     let replicas = open(root.path());
     let late = place(&replicas, 1, 0);
@@ -344,7 +344,7 @@ fn a_chore_that_comes_late_to_a_deleted_partition_writes_nothing_into_its_succes
 }
 
 #[test]
-fn a_topic_made_again_between_two_images_takes_the_place_of_the_earlier_one() {
+fn recreated_topic_replaces_the_earlier_one() {
     let root = tempfile::tempdir().unwrap();
     let replicas = open(root.path());
     let earlier = place(&replicas, 1, 0);
@@ -354,7 +354,7 @@ fn a_topic_made_again_between_two_images_takes_the_place_of_the_earlier_one() {
 }
 
 #[test]
-fn the_directory_of_an_earlier_topic_of_the_same_name_is_put_aside() {
+fn directory_of_an_earlier_topic_becomes_a_stray_log() {
     let root = tempfile::tempdir().unwrap();
     let first = open(root.path());
     place(&first, 1, 0).append_internal(batch(10), NOW).unwrap();
@@ -368,11 +368,11 @@ fn the_directory_of_an_earlier_topic_of_the_same_name_is_put_aside() {
 }
 
 #[test]
-fn a_partition_tells_of_its_first_append_once_and_asks_for_a_mark_before_its_tail_is_long() {
+fn reports_activity_once_and_requests_checkpoints() {
     let root = tempfile::tempdir().unwrap();
     let replicas = open(root.path());
     let partition = place(&replicas, 1, 0);
-    assert_eq!(replicas.maintenance().take(), Due::default(), "nothing is to be done for one that was never used");
+    assert_eq!(replicas.maintenance().take(), Due::default(), "an unused partition needs no maintenance");
     let mut tail = 0;
     while tail < MARK_EVERY {
         let batch = batch(1 << 20);
@@ -387,20 +387,20 @@ fn a_partition_tells_of_its_first_append_once_and_asks_for_a_mark_before_its_tai
     assert_eq!(replicas.maintenance().take(), Due::default());
 
     let end = partition.rest(None).unwrap();
-    assert_eq!(end, Some(marked + 1), "one that grew does not rest");
-    assert_eq!(partition.rest(end).unwrap(), end, "nor one that is not on disk");
+    assert_eq!(end, Some(marked + 1), "a log that grew is not idle");
+    assert_eq!(partition.rest(end).unwrap(), end, "an unsynced log is not idle");
     partition.lock().log.checkpoint(NOW).unwrap();
     assert_eq!(partition.rest(end).unwrap(), None);
     read(&partition, 0).unwrap();
     assert_eq!(
         replicas.maintenance().take().stirred,
         [partition.key()],
-        "a read opens files: they are to be closed again"
+        "a read opens files that must be released again"
     );
 }
 
 #[test]
-fn what_the_last_run_had_no_time_to_remove_is_removed() {
+fn removes_deleted_directories_left_by_the_previous_run() {
     let root = tempfile::tempdir().unwrap();
     let first = open(root.path());
     place(&first, 1, 0).append_internal(batch(10), NOW).unwrap();
@@ -413,7 +413,7 @@ fn what_the_last_run_had_no_time_to_remove_is_removed() {
 }
 
 #[test]
-fn a_replica_whose_directory_is_not_there_is_made_nowhere_else_and_new_ones_are() {
+fn replica_in_a_missing_directory_is_not_recreated_elsewhere() {
     let root = tempfile::tempdir().unwrap();
     let (a, b) = (Uuid(1001), Uuid(1002));
     let both = open_two(root.path(), &["a", "b"]);
@@ -427,7 +427,7 @@ fn a_replica_whose_directory_is_not_there_is_made_nowhere_else_and_new_ones_are(
     for directory in [b, DirectoryId::LOST, DirectoryId::MIGRATING] {
         assert!(place_in(&one, 1, 1, Some(directory)).is_err(), "{directory}");
     }
-    assert!(place_in(&one, 2, 0, Some(a)).is_ok(), "an empty partition has no directory, but a place");
+    assert!(place_in(&one, 2, 0, Some(a)).is_ok(), "an empty partition has no files but is assigned a log directory");
     one.remove(Uuid(2), 0, true);
     assert!(place_in(&one, 3, 0, Some(DirectoryId::UNASSIGNED)).is_ok());
     drop(one);
@@ -438,7 +438,7 @@ fn a_replica_whose_directory_is_not_there_is_made_nowhere_else_and_new_ones_are(
 }
 
 #[test]
-fn a_replica_whose_directory_failed_begins_anew_in_another_one_once_it_is_given_up() {
+fn recreates_a_replica_from_a_failed_directory_once_declared_lost() {
     // With more than one directory left, the controller leaves the choice to the broker.
     for named in [Uuid(1001), DirectoryId::UNASSIGNED] {
         let root = tempfile::tempdir().unwrap();
@@ -452,14 +452,14 @@ fn a_replica_whose_directory_failed_begins_anew_in_another_one_once_it_is_given_
         let anew = place_as(&both, 1, 2, Some(named), true).unwrap();
         anew.append_internal(batch(10), NOW).unwrap();
         let seen = (read(&anew, 1), lost.is_gone());
-        assert_eq!(seen, (Ok((true, Offset(2))), true), "offsets do not go back with the records");
+        assert_eq!(seen, (Ok((true, Offset(2))), true), "offsets do not go backwards when records are lost");
         let again = place_as(&both, 1, 3, Some(named), true).unwrap();
-        assert!(Arc::ptr_eq(&anew, &again), "it is done once");
+        assert!(Arc::ptr_eq(&anew, &again), "the replica is recreated only once");
     }
 }
 
 #[test]
-fn what_a_move_left_behind_does_not_stand_in_for_a_log_that_is_not_there() {
+fn stale_log_from_a_move_does_not_replace_a_missing_log() {
     let root = tempfile::tempdir().unwrap();
     let both = open_two(root.path(), &["a", "b"]);
     place_in(&both, 1, 0, Some(Uuid(1001))).unwrap().append_internal(batch(10), NOW).unwrap();
@@ -470,7 +470,7 @@ fn what_a_move_left_behind_does_not_stand_in_for_a_log_that_is_not_there() {
 }
 
 #[test]
-fn only_directories_that_are_all_there_prove_a_stop_in_order() {
+fn clean_shutdown_requires_all_directories() {
     let root = tempfile::tempdir().unwrap();
     let stopped = |epochs: &[(&str, i64)]| {
         for (dir, epoch) in epochs {

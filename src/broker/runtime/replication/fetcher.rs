@@ -1,4 +1,4 @@
-//! One connection to one leader, and the partitions that are fetched over it (`ReplicaFetcherThread.scala`).
+//! A replica fetcher: one connection to one leader, and the partitions fetched over it (`ReplicaFetcherThread.scala`).
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -19,48 +19,49 @@ use logbus_state::replication::{FetchAnswer, FetcherSession, FollowerState, Repl
 use logbus_wire::messages::fetch::{EpochEndOffset, FetchRequest, FetchResponse, PartitionData};
 use logbus_wire::messages::list_offsets::ListOffsetsRequest;
 
-/// The first version of Fetch that names topics by id.
+/// The first Fetch version with topic ids.
 const FETCH_BY_ID: i16 = 13;
-/// How long a partition that is new to a fetcher waits for the fetch that is under way. One that waits for records at an
-/// idle leader would hold it up for `replica.fetch.wait.max.ms`, and every acks=all of a new or newly elected leader with
-/// it; so then the fetcher hangs up, and asks anew for everything.
+/// How long a newly added partition waits for the in-flight fetch before the fetcher disconnects and starts a new
+/// session. A fetch to an idle leader would otherwise delay the partition for `replica.fetch.wait.max.ms`, along with
+/// every acks=all produce to its new leader.
 const HURRY: Duration = Duration::from_millis(5);
-/// How often it does so, at most; and not again before an answer has come. The request that follows does not wait for
-/// records: what takes longer is on its way, maybe over a slow link.
+/// Minimum interval between two such interruptions. A response must also arrive between them: the request after an
+/// interruption does not wait for records, so if it takes long, its response is in transit, possibly over a slow link.
 const HURRY_EVERY: Duration = Duration::from_millis(100);
-/// The first pause after a connection that did not come about; it doubles up to `replica.fetch.backoff.ms`.
+/// Initial reconnect backoff. It doubles up to `replica.fetch.backoff.ms`.
 const FIRST_RECONNECT_MS: i64 = 50;
-/// How often all partitions are gone through, for what moves without a word to the fetcher: where a log starts.
+/// Interval for scanning all partitions, to pick up changes that the fetcher is not notified of, such as the log start
+/// offset.
 const LOOK_AT_ALL_MS: i64 = 1000;
-/// What an answer may have beside records: headers of some ten thousand partitions.
+/// Allowance for response bytes other than records: the headers of tens of thousands of partitions.
 const ANSWER_OVERHEAD: usize = 16 << 20;
-/// ListOffsets: where a log ends.
+/// The ListOffsets timestamp for the log end offset.
 const LATEST: i64 = -1;
-/// ListOffsets: where a log begins.
+/// The ListOffsets timestamp for the log start offset.
 const EARLIEST: i64 = -2;
 
-/// What a fetcher is told.
+/// A command to a fetcher.
 #[derive(Debug)]
 pub(super) enum Command {
-    /// Follow in this term.
+    /// Follow the partition in this leader epoch.
     Follow(Arc<Partition>, LeaderEpoch),
-    /// Follow no more.
+    /// Stop following the partition.
     Leave(ReplicaKey),
 }
 
 struct Line {
     partition: Arc<Partition>,
     state: FollowerState,
-    /// Whether it had all that the leader's last answer said is committed.
+    /// Whether the log had reached the high watermark of the leader's last response.
     in_sync: bool,
 }
 
-/// Why a request brought nothing.
+/// The reason why a request failed.
 #[derive(Debug, thiserror::Error)]
 enum FetchFailure {
-    #[error("it is not registered with a listener {0}")]
+    #[error("the leader is not registered with listener {0}")]
     NoEndpoint(String),
-    #[error("it speaks no version of Fetch that names topics by id")]
+    #[error("the leader does not support Fetch version 13 or later (topic ids)")]
     TooOld,
     #[error(transparent)]
     Client(#[from] ClientError),
@@ -75,26 +76,27 @@ pub(super) struct Fetcher {
     throttles: Arc<Throttles>,
     commands: mpsc::UnboundedReceiver<Command>,
     lines: BTreeMap<ReplicaKey, Line>,
-    /// Lines that may want something else than the session says. Of thousands, few move between two requests.
+    /// Partitions whose fetch parameters may differ from the session's. Only a few of thousands change between two
+    /// requests.
     moved: Vec<ReplicaKey>,
-    /// When lines that pause may go on.
+    /// Partitions in backoff, with the time at which each may be fetched again.
     pauses: BTreeSet<(TimestampMs, ReplicaKey)>,
-    /// Lines that cannot go on before the leader says where its log ends or begins.
+    /// Partitions that need the leader's log start or end offset before they can continue.
     lost: BTreeSet<ReplicaKey>,
-    /// When all lines were last gone through.
+    /// Time of the last scan of all partitions.
     looked_at_all: Option<TimestampMs>,
     was_throttled: bool,
     session: FetcherSession,
     connection: Option<Connection>,
-    /// Requests that failed in a row.
+    /// Number of consecutive failed requests.
     failures: u32,
-    /// When it last hung up for the sake of a new partition.
+    /// Time at which a fetch was last interrupted for a new partition.
     hurried: Instant,
-    /// Whether an answer has come since.
+    /// Whether a response has arrived since then.
     may_hurry: bool,
-    /// The last partition that records came of: the next request of a leader without sessions begins behind it.
+    /// The last partition that returned records. If the leader keeps no session, the next request starts after it.
     served: Option<ReplicaKey>,
-    /// Partitions whose logs begin later since the last answer.
+    /// Partitions whose log start offset advanced with the latest response.
     raised: Vec<Arc<Partition>>,
 }
 
@@ -132,14 +134,15 @@ impl Fetcher {
         }
     }
 
-    /// Fetches until nobody tells it what to do any more.
+    /// Fetches until the command channel is closed.
     pub(super) async fn run(mut self) {
         loop {
             loop {
                 match self.commands.try_recv() {
                     Ok(command) => {
                         self.obey(command);
-                        // To follow may mean to recover a log: a stop does not wait for thousands.
+                        // Following a partition may recover its log. Yield, so that shutdown does not wait for
+                        // thousands of them.
                         tokio::task::yield_now().await;
                     }
                     Err(mpsc::error::TryRecvError::Empty) => break,
@@ -191,7 +194,7 @@ impl Fetcher {
                     }
                 }
             };
-            // First what happened meanwhile: an answer is only to who still asks.
+            // Apply the commands first, so that the response is ignored for partitions that were removed meanwhile.
             for command in waiting {
                 self.obey(command);
                 tokio::task::yield_now().await;
@@ -223,7 +226,7 @@ impl Fetcher {
                         self.replicas.partition_failed(&partition);
                         self.leave(&key);
                     }
-                    // The metadata went on meanwhile, and told so.
+                    // The metadata has changed since this command, and another command will follow.
                     Err(_) => drop(self.leave(&key)),
                 }
             }
@@ -240,8 +243,8 @@ impl Fetcher {
         self.session.failed(None);
     }
 
-    /// Waits for a command, until a partition's pause is over, or for another look at the throttle, whose rate may have
-    /// changed. `false` when there is nobody to wait for.
+    /// Waits for a command, for a partition's backoff to end, or until it is time to recheck the throttle, whose rate
+    /// may have changed. Returns `false` if the command channel is closed.
     async fn idle(&mut self, now: TimestampMs, throttled_ms: i64) -> bool {
         let paused = self.pauses.first().map(|(until, _)| *until - now);
         let throttled = (throttled_ms > 0).then_some(throttled_ms.min(LOOK_AT_ALL_MS));
@@ -257,7 +260,8 @@ impl Fetcher {
         true
     }
 
-    /// Tells the session what is wanted of the lines that moved, whose pause is over, or, now and then, of all.
+    /// Updates the fetch session for the partitions that changed or whose backoff ended, and periodically for all
+    /// partitions.
     fn look(&mut self, now: TimestampMs, is_throttled: bool) {
         while let Some((_, key)) = self.pauses.first().copied().filter(|(until, _)| *until <= now) {
             self.pauses.pop_first();
@@ -295,14 +299,14 @@ impl Fetcher {
         self.session.want(key, want);
     }
 
-    /// Follows a partition no more.
+    /// Stops following a partition. Returns whether it was being followed.
     fn leave(&mut self, key: &ReplicaKey) -> bool {
         self.session.want(*key, None);
         self.lost.remove(key);
         self.lines.remove(key).is_some()
     }
 
-    /// Asks where the leader's log ends or begins, for partitions that cannot go on from where they are.
+    /// Requests the leader's log start or end offset for the partitions whose fetch offset is out of range.
     async fn locate(&mut self, now: TimestampMs) {
         let asks = |key: &ReplicaKey| match self.lines.get(key)?.state.wants(now)? {
             Want::LeaderEnd(epoch) => Some((*key, epoch, LATEST)),
@@ -348,27 +352,27 @@ impl Fetcher {
         config.max_frame = config
             .max_frame
             .max(usize::try_from(self.settings.response_max_bytes).unwrap_or(0).saturating_add(ANSWER_OVERHEAD));
-        // A session is not the connection's; but the answer that went down with the old one may have been of it.
+        // A session outlives its connection, but a response may have been lost with the old connection.
         self.session.failed(None);
         let connection = Connection::open(&address, &config).await?;
-        debug!(leader = %self.leader, %address, "connected to a leader");
+        debug!(leader = %self.leader, %address, "connected to the leader");
         self.connection = Some(connection.clone());
         Ok(connection)
     }
 
-    /// Nothing came: everything is asked again after a pause.
+    /// Handles a failed request: resets the session and backs off all partitions.
     fn failed(&mut self, failure: &FetchFailure) {
         self.connection = None;
         self.session.failed(None);
         if self.failures == 0 {
-            warn!(leader = %self.leader, partitions = self.lines.len(), error = %failure, "cannot fetch from a leader; trying again");
+            warn!(leader = %self.leader, partitions = self.lines.len(), error = %failure, "fetch from the leader failed; retrying");
         }
         let pause = (FIRST_RECONNECT_MS << self.failures.min(10)).min(self.settings.backoff_ms);
         self.failures = self.failures.saturating_add(1);
         let now = TimestampMs::steady();
         for line in self.lines.values_mut() {
             line.state.delay(now, pause);
-            // What came to the leader meanwhile is for the bound on replicas that are behind.
+            // The replica falls behind in the meantime, so the follower throttle applies when it catches up.
             line.in_sync = false;
         }
         self.looked_at_all = None;
@@ -377,9 +381,9 @@ impl Fetcher {
     fn take(&mut self, response: FetchResponse) {
         let code = ErrorCode::from_code(response.error_code);
         if !code.is_ok() {
-            debug!(leader = %self.leader, error = code.name(), "the fetch session ended");
+            debug!(leader = %self.leader, error = code.name(), "the leader returned a fetch session error");
             self.session.failed(Some(code));
-            // The first time is how sessions end; a leader that goes on so is left alone for a while.
+            // One error is the normal end of a session. Back off if the leader keeps returning errors.
             self.failures = self.failures.saturating_add(1);
             if self.failures > 1 {
                 let (now, pause) = (TimestampMs::steady(), self.settings.backoff_ms);
@@ -389,7 +393,7 @@ impl Fetcher {
             return;
         }
         if std::mem::take(&mut self.failures) > 0 {
-            info!(leader = %self.leader, partitions = self.lines.len(), "fetches from a leader again");
+            info!(leader = %self.leader, partitions = self.lines.len(), "resumed fetching from the leader");
         }
         for topic in response.responses {
             for data in topic.partitions {
@@ -397,24 +401,24 @@ impl Fetcher {
             }
         }
         if !self.raised.is_empty() {
-            // The next request tells the leader of it.
+            // Checkpoint before the next request reports the new log start offsets to the leader.
             let raised = std::mem::take(&mut self.raised);
             self.replicas.note_log_starts(raised.iter().map(|partition| &**partition));
         }
-        // After the partitions: it knows what each was asked for.
+        // This must follow the partitions, which need the session's record of what was requested.
         self.session.answered(response.session_id);
     }
 
     fn take_partition(&mut self, key: ReplicaKey, data: PartitionData) {
-        // What the leader was last told it wants is what it answered to.
+        // The response is for the parameters that were last sent to the leader.
         let (Some(line), Some(want)) = (self.lines.get_mut(&key), self.session.sent(&key)) else { return };
-        // An answer to the term before says nothing of this one, and least of all that it is over.
+        // A response for an earlier leader epoch says nothing about the current one, and must not end it.
         if want.current_leader_epoch < line.state.position().leader_epoch.get() {
             return;
         }
         let answer = leader_answer(data);
         if !answer.outcome.error.is_ok() {
-            debug!(partition = %line.partition.name(), leader = %self.leader, error = answer.outcome.error.name(), "the leader refused a fetch");
+            debug!(partition = %line.partition.name(), leader = %self.leader, error = answer.outcome.error.name(), "the leader returned an error for the partition");
         }
         let (sent, now) = (request::position(want), TimestampMs::steady());
         let done = line.partition.take_answer(&mut line.state, &sent, &answer, now, self.settings.backoff_ms);
@@ -462,7 +466,7 @@ async fn send_fetch(
     Ok(connection.send_in(request, version, timeout).await?)
 }
 
-/// The offset that a leader gives, or its error for the partition.
+/// Sends a ListOffsets request and returns the offset or the partition's error code.
 async fn ask_offset(
     connection: &Connection,
     request: &ListOffsetsRequest,

@@ -1,4 +1,4 @@
-//! The way of in-sync sets from this broker's leaders to the controller, and back.
+//! Sends ISR changes from this broker's leaders to the controller (AlterPartition) and applies the responses.
 
 use std::cmp::Ordering;
 use std::collections::BTreeMap;
@@ -26,19 +26,19 @@ use logbus_wire::messages::alter_partition::{
     BrokerState,
 };
 
-/// How long the controller may take; a change that it makes later is told by the metadata.
+/// Timeout for the controller's response. A change that it commits later arrives with the metadata.
 const ANSWER_WITHIN: Duration = Duration::from_secs(10);
 
-/// The controller's answer.
+/// The controller's pending response.
 pub type AlterReply<'a> = Pin<Box<dyn Future<Output = Result<AlterPartitionResponse, Refusal>> + Send + 'a>>;
 
-/// Who decides on in-sync sets: the active controller, wherever it is.
+/// A channel to the active controller, which decides on ISR changes.
 pub trait AlterPartitions: Send + Sync + 'static {
-    /// Sends AlterPartition.
+    /// Sends an AlterPartition request.
     fn alter_partition(&self, request: AlterPartitionRequest) -> AlterReply<'_>;
 }
 
-/// What this broker's leaders ask for.
+/// The pending ISR changes of the partitions that this broker leads.
 #[derive(Debug, Default)]
 pub struct IsrProposals {
     queue: Mutex<AlterQueue>,
@@ -54,7 +54,7 @@ impl IsrProposals {
         self.wake.notify_one();
     }
 
-    /// Counts a change of an in-sync set's size.
+    /// Counts an ISR shrink or expansion.
     pub fn changed(&self, before: usize, after: usize) {
         let counter = match after.cmp(&before) {
             Ordering::Less => &self.shrunk,
@@ -64,12 +64,12 @@ impl IsrProposals {
         counter.fetch_add(1, Relaxed);
     }
 
-    /// How often in-sync sets of this broker's leaders shrank, and how often they grew.
+    /// Returns the number of ISR shrinks and expansions on this broker's leaders.
     pub fn changes(&self) -> (u64, u64) {
         (self.shrunk.load(Relaxed), self.expanded.load(Relaxed))
     }
 
-    /// What waits, as if it were sent and lost.
+    /// Takes the pending proposals, as if they were sent and lost.
     #[cfg(test)]
     pub(super) fn take(&self) -> BTreeMap<ReplicaKey, IsrProposal> {
         let mut queue = std::mem::take(&mut *self.queue.lock());
@@ -77,20 +77,20 @@ impl IsrProposals {
     }
 }
 
-/// What the task knows of the broker.
+/// The broker state that the ISR task needs.
 #[derive(Clone, Debug)]
 pub struct IsrContext {
-    /// This broker.
+    /// The id of this broker.
     pub me: BrokerId,
-    /// Its partitions.
+    /// The local replicas.
     pub replicas: Arc<Replicas>,
-    /// The cluster.
+    /// The cluster metadata.
     pub metadata: Arc<MetadataCache>,
     /// `replica.lag.time.max.ms`.
     pub max_lag_ms: i64,
 }
 
-/// Carries proposals to the controller, and looks for followers that lag. Ends only with the task.
+/// Sends proposals to the controller and periodically checks for lagging followers, until the task is cancelled.
 pub async fn run(context: IsrContext, controller: Arc<dyn AlterPartitions>) {
     let every = Duration::from_millis(u64::try_from(context.max_lag_ms / 2).unwrap_or(0).max(1));
     let mut look = interval_at(Instant::now() + every, every);
@@ -99,7 +99,7 @@ pub async fn run(context: IsrContext, controller: Arc<dyn AlterPartitions>) {
     loop {
         let request = context.next_request(&proposals);
         if let Some(request) = request {
-            // Lag is looked for meanwhile: the partitions of the request have their change under way.
+            // Keep checking for lag meanwhile. The partitions in this request already have a change in flight.
             let mut answer = std::pin::pin!(timeout(ANSWER_WITHIN, controller.alter_partition(request)));
             let answer = loop {
                 tokio::select! {
@@ -129,7 +129,7 @@ impl IsrContext {
         }
     }
 
-    /// The next request, if there is something to ask and none is under way.
+    /// Returns the next request, if there are proposals and no request is in flight.
     fn next_request(&self, proposals: &IsrProposals) -> Option<AlterPartitionRequest> {
         let mut queue = proposals.queue.lock();
         let waiting = queue.next(TimestampMs::steady())?;
@@ -143,7 +143,7 @@ impl IsrContext {
             Ok(response) if response.error_code == 0 => {
                 let settled = proposals.queue.lock().answered(outcomes(response), now);
                 for (key, sent, outcome) in settled {
-                    debug!(topic_id = %key.0, partition = key.1, ?sent, ?outcome, "AlterPartition answered");
+                    debug!(topic_id = %key.0, partition = key.1, ?sent, ?outcome, "received AlterPartition response");
                     let Ok(partition) = self.replicas.by_id(key.0, key.1) else { continue };
                     if partition.altered(&sent, &outcome, now) == Altered::Retry {
                         proposals.queue.lock().retry(key, sent, now);
@@ -154,9 +154,9 @@ impl IsrContext {
             Ok(response) => Refusal::bare(ErrorCode::from_code(response.error_code)),
             Err(refusal) => refusal,
         };
-        // That there is no controller is told of once, for all that needs one.
+        // A missing controller is logged once elsewhere, for everything that needs one.
         if refusal.code != ErrorCode::NotController {
-            warn!(error = %refusal, "the controller did not take changes of in-sync sets; asking again");
+            warn!(error = %refusal, "AlterPartition request failed; retrying the ISR changes");
         }
         proposals.queue.lock().failed(now);
     }

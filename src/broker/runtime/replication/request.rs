@@ -1,4 +1,4 @@
-//! A follower's requests on the wire.
+//! Builds a follower's Fetch and ListOffsets requests.
 
 use super::ReplicationSettings;
 use logbus_model::{LeaderEpoch, Offset, PartitionId, TopicPartition, Uuid};
@@ -7,7 +7,7 @@ use logbus_state::replication::{Position, ReplicaKey, SessionFetch};
 use logbus_wire::messages::fetch::{FetchPartition, FetchRequest, FetchTopic, ForgottenTopic, ReplicaState};
 use logbus_wire::messages::list_offsets::{ListOffsetsPartition, ListOffsetsRequest, ListOffsetsTopic};
 
-/// What a fetch asks for one partition.
+/// Returns the fetch parameters for one partition.
 pub(super) fn want(position: &Position, log_start: Offset, settings: &ReplicationSettings) -> FetchWant {
     FetchWant {
         current_leader_epoch: position.leader_epoch.get(),
@@ -18,7 +18,7 @@ pub(super) fn want(position: &Position, log_start: Offset, settings: &Replicatio
     }
 }
 
-/// The position that a request told.
+/// Returns the position that was sent in a request.
 pub(super) const fn position(want: &FetchWant) -> Position {
     Position {
         leader_epoch: LeaderEpoch(want.current_leader_epoch),
@@ -27,7 +27,7 @@ pub(super) const fn position(want: &FetchWant) -> Position {
     }
 }
 
-/// Values by topic, for lists that have each topic's partitions together.
+/// Groups items by topic. Each topic's partitions must be adjacent.
 fn by_topic<T, P>(
     items: impl IntoIterator<Item = (Uuid, P)>,
     topic: impl Fn(Uuid) -> T,
@@ -45,7 +45,7 @@ fn by_topic<T, P>(
     topics.into_iter().map(|(_, topic)| topic).collect()
 }
 
-/// A fetch as a follower sends it.
+/// Builds a follower's Fetch request.
 pub(super) fn fetch(session: &SessionFetch, broker_epoch: i64, settings: &ReplicationSettings) -> FetchRequest {
     let wanted = session.wants.iter().map(|((topic, partition), want)| (*topic, fetch_partition(*partition, want)));
     let mut forgotten: Vec<ReplicaKey> = session.forgotten.clone();
@@ -85,7 +85,7 @@ fn fetch_partition(partition: PartitionId, want: &FetchWant) -> FetchPartition {
     }
 }
 
-/// Asks where a leader's log ends (-1) or begins (-2).
+/// Builds a ListOffsets request for the leader's log end offset (-1) or log start offset (-2).
 pub(super) fn list_offset(
     name: &TopicPartition,
     epoch: LeaderEpoch,

@@ -1,4 +1,4 @@
-//! Partitions that replicate through the machines, with files; here without a network.
+//! Tests replication between partitions on real files, without a network.
 
 mod network;
 
@@ -101,14 +101,14 @@ impl Node {
     fn produce(&self, value: &[u8], acks: Acks) -> Result<Option<super::super::waiters::Settled>, ErrorCode> {
         match self.partition.produce(batch(value), acks, 9, NOW) {
             Ok(Produced::Now(appended)) => Ok(appended.commit),
-            Ok(Produced::Soon(_)) => panic!("nobody else appends"),
+            Ok(Produced::Soon(_)) => panic!("no other task is appending"),
             Err(refusal) => Err(refusal.code),
         }
     }
 
     /// Fetches once from `leader`, as the fetcher and the leader's API do.
     fn fetch(&mut self, leader: &Node) -> Followed {
-        let state = self.state.as_mut().expect("it follows");
+        let state = self.state.as_mut().expect("the node is a follower");
         match state.wants(NOW) {
             Some(Want::Records(position)) => {
                 let follower = FollowerRead {
@@ -156,11 +156,11 @@ impl Node {
                 let start = leader.partition.log_start();
                 self.partition.take_location(state, epoch, Ok(start), NOW, BACKOFF)
             }
-            None => panic!("it wants nothing"),
+            None => panic!("the follower has nothing to fetch"),
         }
     }
 
-    /// Log end and high watermark.
+    /// Returns the log end offset and the high watermark.
     fn ends(&self) -> (i64, i64) {
         let inner = self.partition.lock();
         (inner.log.end_offset().get(), inner.state.high_watermark().get())
@@ -185,7 +185,7 @@ fn batch(value: &[u8]) -> Bytes {
     builder.build().unwrap().into()
 }
 
-/// Broker 1 leads broker 2.
+/// Returns broker 1 as the leader and broker 2 as its follower.
 fn pair(isr: &[i32], min_insync: usize) -> (Node, Node) {
     let first = assignment(1, 0, 0, isr);
     let (leader, mut follower) =
@@ -195,7 +195,7 @@ fn pair(isr: &[i32], min_insync: usize) -> (Node, Node) {
 }
 
 fn settled(wait: &mut Option<super::super::waiters::Settled>) -> Option<Result<(), ErrorCode>> {
-    wait.as_mut().expect("it waits").try_recv().ok()
+    wait.as_mut().expect("the append is waiting").try_recv().ok()
 }
 
 #[test]
@@ -203,22 +203,22 @@ fn a_follower_gets_the_leaders_bytes_and_acks_all_waits_for_it() {
     let (leader, mut follower) = pair(&[1, 2], 2);
     let mut one = leader.produce(b"a", Acks::All).unwrap();
     assert_eq!(follower.fetch(&leader), Followed::Appended(leader.bytes().len() as u64));
-    assert_eq!(settled(&mut one), None, "the leader does not know yet that it was appended");
+    assert_eq!(settled(&mut one), None, "the leader has not seen the follower's new offset yet");
     assert_eq!((leader.ends(), follower.ends()), ((1, 0), (1, 0)));
     assert_eq!(follower.fetch(&leader), Followed::Appended(0));
     assert_eq!(settled(&mut one), Some(Ok(())));
-    assert_eq!((leader.ends(), follower.ends()), ((1, 1), (1, 1)), "the same answer tells the high watermark");
+    assert_eq!((leader.ends(), follower.ends()), ((1, 1), (1, 1)), "the same response carries the high watermark");
     assert_eq!(leader.bytes(), follower.bytes());
 }
 
 #[test]
-fn a_follower_that_caught_up_joins_and_min_insync_replicas_is_met_again() {
+fn caught_up_follower_joins_the_isr_and_satisfies_min_isr() {
     let (leader, mut follower) = pair(&[1], 2);
     assert_eq!(leader.produce(b"a", Acks::All).unwrap_err(), ErrorCode::NotEnoughReplicas);
     assert!(leader.produce(b"a", Acks::Leader).unwrap().is_none());
-    assert_eq!(leader.ends(), (1, 0), "too few are in sync");
+    assert_eq!(leader.ends(), (1, 0), "the ISR is below min.insync.replicas");
     follower.fetch(&leader);
-    let sent = leader.proposal().expect("it has everything committed: nothing is");
+    let sent = leader.proposal().expect("the follower has reached the high watermark, which is 0");
     follower.fetch(&leader);
     assert_eq!(leader.proposal(), None);
     let outcome = AlterOutcome::Accepted { leader_epoch: LeaderEpoch(0), partition_epoch: 1, isr: ids(&[1, 2]) };
@@ -228,7 +228,7 @@ fn a_follower_that_caught_up_joins_and_min_insync_replicas_is_met_again() {
 }
 
 #[test]
-fn a_leader_that_comes_back_as_follower_cuts_what_was_not_committed() {
+fn former_leader_truncates_uncommitted_records() {
     let (mut old, mut new) = pair(&[1, 2], 1);
     old.produce(b"both", Acks::All).unwrap();
     new.fetch(&old);
@@ -239,7 +239,7 @@ fn a_leader_that_comes_back_as_follower_cuts_what_was_not_committed() {
     assert_eq!(new.ends(), (2, 2));
     old.assign(assignment(2, 1, 1, &[2]));
     assert_eq!(settled(&mut lost), Some(Err(ErrorCode::NotLeaderOrFollower)));
-    assert_eq!(old.ends(), (2, 1), "nothing is cut before the new leader says so");
+    assert_eq!(old.ends(), (2, 1), "nothing is truncated before the new leader reports the divergence");
     assert_eq!(old.fetch(&new), Followed::Cut);
     assert_eq!(old.ends(), (1, 1));
     old.fetch(&new);
@@ -247,7 +247,7 @@ fn a_leader_that_comes_back_as_follower_cuts_what_was_not_committed() {
 }
 
 #[test]
-fn damage_that_keeps_a_log_from_being_cut_breaks_that_log_alone_until_it_is_opened_anew() {
+fn corruption_during_truncation_breaks_only_that_log_until_reopened() {
     use std::os::unix::fs::FileExt;
     let (mut old, mut new) = pair(&[1, 2], 1);
     for value in [b"a", b"b"] {
@@ -256,7 +256,7 @@ fn damage_that_keeps_a_log_from_being_cut_breaks_that_log_alone_until_it_is_open
     new.fetch(&old);
     new.fetch(&old);
     old.produce(b"only here", Acks::Leader).unwrap();
-    // The length of the second batch.
+    // Corrupt the length of the second batch.
     let path = old.partition.log_dir().join("t-0/00000000000000000000.log");
     let log = std::fs::OpenOptions::new().write(true).open(path).unwrap();
     log.write_all_at(&[0x7f], batch(b"a").len() as u64 + 8).unwrap();
@@ -264,7 +264,7 @@ fn damage_that_keeps_a_log_from_being_cut_breaks_that_log_alone_until_it_is_open
     new.produce(b"there", Acks::Leader).unwrap();
     old.assign(assignment(2, 1, 1, &[2]));
     assert_eq!(old.fetch(&new), Followed::Broken);
-    assert_eq!(old.partition.check_online(), Err(ErrorCode::NotLeaderOrFollower), "not an error of the disk");
+    assert_eq!(old.partition.check_online(), Err(ErrorCode::NotLeaderOrFollower), "not a disk failure");
     assert!(old.partition.reopen());
     assert_eq!(old.ends(), (1, 1));
     old.state = old.partition.follow(LeaderEpoch(1)).ok();
@@ -273,12 +273,12 @@ fn damage_that_keeps_a_log_from_being_cut_breaks_that_log_alone_until_it_is_open
 }
 
 #[test]
-fn a_term_without_a_record_does_not_keep_a_follower_from_its_leader() {
+fn empty_leader_epoch_does_not_stall_the_follower() {
     let (mut one, mut two) = pair(&[1, 2], 1);
     one.produce(b"a", Acks::Leader).unwrap();
     two.fetch(&one);
     two.fetch(&one);
-    // Broker 2 leads and writes nothing; then broker 1 again.
+    // Broker 2 becomes the leader and writes nothing. Then broker 1 leads again.
     for node in [&mut one, &mut two] {
         node.assign(assignment(2, 1, 1, &[1, 2]));
     }
@@ -286,16 +286,16 @@ fn a_term_without_a_record_does_not_keep_a_follower_from_its_leader() {
         node.assign(assignment(1, 2, 2, &[1, 2]));
     }
     one.produce(b"b", Acks::Leader).unwrap();
-    assert_eq!(two.fetch(&one), Followed::Cut, "its last term is not the leader's");
+    assert_eq!(two.fetch(&one), Followed::Cut, "the follower's latest epoch is not in the leader's log");
     let bytes = two.ends();
-    assert_eq!(bytes.0, 1, "no record went");
+    assert_eq!(bytes.0, 1, "no record was removed");
     two.state.as_mut().unwrap().delay(NOW, 0);
     assert!(matches!(two.fetch(&one), Followed::Appended(n) if n > 0));
     assert_eq!(one.bytes(), two.bytes());
 }
 
 #[test]
-fn a_follower_of_a_leader_that_deleted_its_beginning_starts_over_there() {
+fn follower_restarts_at_the_leaders_log_start_offset() {
     let (leader, mut follower) = pair(&[1], 1);
     for _ in 0..5 {
         leader.produce(b"x", Acks::Leader).unwrap();
@@ -308,13 +308,17 @@ fn a_follower_of_a_leader_that_deleted_its_beginning_starts_over_there() {
     assert_eq!((follower.ends().0, follower.partition.log_start()), (5, Offset(3)));
     leader.partition.delete_records(4).unwrap();
     follower.fetch(&leader);
-    assert_eq!(leader.partition.low_watermark(), Ok(Offset(3)), "the follower has heard of it, and told nobody");
+    assert_eq!(
+        leader.partition.low_watermark(),
+        Ok(Offset(3)),
+        "the follower has not reported its new log start offset yet"
+    );
     follower.fetch(&leader);
     assert_eq!((follower.partition.log_start(), leader.partition.low_watermark()), (Offset(4), Ok(Offset(4))));
 }
 
 #[test]
-fn damaged_records_are_not_appended() {
+fn corrupt_records_are_not_appended() {
     let (leader, mut follower) = pair(&[1, 2], 1);
     leader.produce(b"a", Acks::Leader).unwrap();
     let mut records = leader.bytes();
@@ -334,7 +338,7 @@ fn damaged_records_are_not_appended() {
 }
 
 #[test]
-fn records_of_a_later_term_than_was_asked_in_are_left_for_that_term() {
+fn skips_records_from_a_newer_leader_epoch() {
     let (leader, mut follower) = pair(&[1, 2], 1);
     leader.produce(b"a", Acks::Leader).unwrap();
     leader.partition.assign(assignment(1, 1, 1, &[1, 2])).unwrap();
@@ -348,14 +352,18 @@ fn records_of_a_later_term_than_was_asked_in_are_left_for_that_term() {
     };
     let sent = state.position();
     assert!(matches!(follower.partition.take_answer(state, &sent, &answer, NOW, BACKOFF), Followed::Appended(_)));
-    assert_eq!((state.wants(NOW), follower.ends().0), (None, 1), "the controller will tell of the other term");
+    assert_eq!(
+        (state.wants(NOW), follower.ends().0),
+        (None, 1),
+        "the follower waits for the new leader epoch in the metadata"
+    );
     follower.assign(assignment(1, 1, 1, &[1, 2]));
     follower.fetch(&leader);
     assert_eq!(follower.bytes(), leader.bytes());
 }
 
 #[test]
-fn an_answer_of_a_term_that_is_over_is_nobodys() {
+fn ignores_a_response_for_an_old_leader_epoch() {
     let (leader, mut follower) = pair(&[1, 2], 1);
     leader.produce(b"a", Acks::Leader).unwrap();
     follower.partition.assign(assignment(2, 1, 1, &[1, 2])).unwrap();
@@ -381,14 +389,18 @@ fn consumers_read_from_a_follower_up_to_its_high_watermark() {
     };
     leader.produce(b"a", Acks::Leader).unwrap();
     follower.fetch(&leader);
-    assert_eq!(read(&follower, false), Ok(false), "it has the record, but does not know that it is committed");
+    assert_eq!(read(&follower, false), Ok(false), "the follower has the record but does not know that it is committed");
     follower.fetch(&leader);
     assert_eq!(read(&follower, false), Ok(true));
-    assert_eq!(read(&follower, true), Err(ErrorCode::NotLeaderOrFollower), "to those who do not know of replicas");
+    assert_eq!(
+        read(&follower, true),
+        Err(ErrorCode::NotLeaderOrFollower),
+        "for clients that cannot fetch from a follower"
+    );
 }
 
 #[test]
-fn under_flush_messages_a_follower_tells_of_records_once_they_are_durable() {
+fn follower_syncs_before_reporting_records_with_flush_messages() {
     let first = assignment(1, 0, 0, &[1, 2]);
     let leader = Node::new(1, first.clone(), config(1, None));
     let mut follower = Node::new(2, first.clone(), config(1, Some(1)));

@@ -27,7 +27,7 @@ enum Step {
     EndTransaction(i64),
     /// Several short transactions of one producer, each with its outcome, key, and whether that has a value.
     Transactions(i64, Vec<(bool, u8, bool)>),
-    /// Ends all transactions, fills a segment and replicates it, so that the cleaner has work.
+    /// Ends all transactions, fills a segment and replicates it, so that the cleaner has work to do.
     Settle,
     /// Settles and cleans until tombstones and markers have expired.
     Expire,
@@ -36,7 +36,7 @@ enum Step {
     Replicate(usize),
     DeleteRecords(usize),
     Retention,
-    /// A pass after `delete.retention.ms`. Other steps happen at its read or write number `at`, and may end it.
+    /// A pass after `delete.retention.ms`. The `meanwhile` steps run at its read or write number `at`, and may end it.
     Clean {
         key_table_bytes: usize,
         at: usize,
@@ -152,12 +152,12 @@ impl World {
         self.node.serve(2, Offset(self.high_watermark));
     }
 
-    /// Producer snapshots do not list markers that wait for replication, in Kafka neither. The model has no exact last
-    /// stable offset until they are replicated.
+    /// As in Kafka, producer snapshots do not list unreplicated markers. The model has no exact last stable offset
+    /// until they are replicated.
     fn after_reload(&mut self) {
         let answer = self.node.read(Offset(self.start), Isolation::ReadCommitted, None);
         assert!(answer.log_start <= answer.last_stable && answer.last_stable <= answer.high_watermark);
-        assert!(answer.high_watermark.0 <= self.high_watermark, "records count as replicated that are not");
+        assert!(answer.high_watermark.0 <= self.high_watermark, "the high watermark covers unreplicated records");
         self.replicate(self.batches.iter().rfind(|batch| batch.records.is_empty()).map_or(0, Batch::end));
     }
 
@@ -281,7 +281,7 @@ impl World {
 }
 
 #[test]
-fn a_read_committed_consumer_sees_what_the_log_model_says() {
+fn read_committed_consumer_matches_the_model() {
     let mut config = Config { failure_persistence: None, max_shrink_iters: 3_000, ..Config::default() };
     if std::env::var_os("PROPTEST_CASES").is_none() {
         config.cases = DEFAULT_CASES;

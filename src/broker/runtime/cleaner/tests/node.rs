@@ -69,7 +69,7 @@ pub(super) struct Node {
 
 impl Node {
     pub(super) fn new(id: i32, assignment: Assignment) -> Node {
-        // Syncs in memory are free, and these tests make thousands.
+        // Use tmpfs, because these tests call fsync thousands of times.
         let root = tempfile::tempdir_in("/dev/shm").or_else(|_| tempfile::tempdir()).unwrap();
         let mut node = Node { running: None, root, id: BrokerId(id), topic_id: Uuid(7), assignment };
         for (name, id) in DIRS {
@@ -295,7 +295,7 @@ impl Node {
                 return;
             }
         }
-        panic!("the follower stays at {} of {}", self.end(), leader.end());
+        panic!("the follower is stuck at offset {} of {}", self.end(), leader.end());
     }
 
     pub(super) fn read(&self, offset: Offset, isolation: Isolation, follower: Option<FollowerRead>) -> ReadAnswer {
@@ -344,7 +344,7 @@ impl Node {
     }
 }
 
-/// Runs a cleaner pass. `goes_on` is called between its reads and writes.
+/// Runs a cleaner pass. `should_continue` is called between its reads and writes.
 pub(super) fn clean(
     replicas: &Replicas,
     partition: &Arc<Partition>,

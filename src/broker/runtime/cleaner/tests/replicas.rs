@@ -30,7 +30,7 @@ fn has_tombstone(node: &Node) -> bool {
     node.consume().iter().any(|(_, key, has_value)| *key == DELETED && !has_value)
 }
 
-/// Three replicas, of which the third went away after [`begin`] and missed [`cancel`].
+/// Returns three replicas. The third left the ISR after [`begin`] and missed [`cancel`].
 fn with_one_away() -> [Node; 3] {
     let mut nodes = [1, 2, 3].map(|id| Node::new(id, assignment(1, 0, ALL, ALL)));
     begin(&nodes[0]);
@@ -41,7 +41,7 @@ fn with_one_away() -> [Node; 3] {
 }
 
 #[test]
-fn a_replica_that_was_away_gets_its_tombstones_from_any_leader() {
+fn returning_replica_gets_tombstones_from_any_leader() {
     for leader in [1, 2] {
         let mut nodes = with_one_away();
         for pass in 0..4 {
@@ -72,7 +72,7 @@ fn tombstones_expire_once_all_replicas_are_in_sync_again() {
 }
 
 #[test]
-fn a_replica_that_was_away_for_longer_than_tombstones_wait_copies_the_log_again() {
+fn replica_that_missed_expired_tombstones_copies_the_log_again() {
     let [leader, follower, mut away] = with_one_away();
     for pass in 0..4 {
         leader.fill_segment();
@@ -93,7 +93,7 @@ fn a_replica_that_was_away_for_longer_than_tombstones_wait_copies_the_log_again(
 }
 
 #[test]
-fn a_new_replica_starts_again_if_its_next_leader_has_compacted_more() {
+fn new_replica_starts_over_if_the_next_leader_has_compacted_more() {
     let [mut first, mut second] = [1, 2].map(|id| Node::new(id, assignment(1, 0, &[1, 2], &[1, 2])));
     begin(&first);
     cancel(&first);
@@ -135,7 +135,7 @@ fn cleaning_pauses_while_a_replica_moves_to_another_log_directory() {
 }
 
 #[test]
-fn a_move_ends_a_pass_that_is_under_way() {
+fn log_dir_move_aborts_a_running_pass() {
     let node = single();
     cancel(&node);
     node.fill_segment();
@@ -148,7 +148,7 @@ fn a_move_ends_a_pass_that_is_under_way() {
 }
 
 #[test]
-fn a_move_that_resumes_after_the_log_was_compacted_starts_again() {
+fn log_dir_move_starts_over_if_the_log_was_compacted() {
     let mut node = single();
     node.begin_move();
     assert!(node.continue_move(1) && node.abandon_move());

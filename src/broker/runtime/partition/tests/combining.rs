@@ -1,4 +1,4 @@
-//! Batches that come while another is appended: they are left to the one whose turn it is, which appends them together.
+//! Tests batches that arrive during another append. They are queued for the combiner, which appends them together.
 
 use std::sync::atomic::Ordering;
 use std::thread;
@@ -9,18 +9,18 @@ use crate::runtime::partition::batched_append::{MOST_TOGETHER, TIMES_FOR_OTHERS}
 use crate::runtime::partition::combine::Turn;
 use logbus_wire::batch::batches;
 
-/// The turn, held by a test: whoever produces meanwhile leaves its batch.
+/// The combiner guard, held by a test so that produced batches are queued.
 type Held<'a> = Turn<LeftBatch, &'a Combiner<LeftBatch>>;
 
 impl Bench {
     fn hold(&self) -> Held<'_> {
-        self.partition.combiner.try_take().expect("nobody appends")
+        self.partition.combiner.try_take().expect("no task is appending")
     }
 
     fn leave(&self, batch: Bytes, acks: Acks) -> Appending {
         match self.partition.produce(batch, acks, 9, NOW) {
             Ok(Produced::Soon(appending)) => appending,
-            other => panic!("another has the turn: {other:?}"),
+            other => panic!("expected the batch to be queued: {other:?}"),
         }
     }
 
@@ -48,7 +48,7 @@ fn bench_without_syncs() -> Bench {
 }
 
 fn outcome(appending: &mut Appending) -> Result<Appended, ErrorCode> {
-    appending.try_recv().expect("it was answered").map_err(|refusal| refusal.code)
+    appending.try_recv().expect("the append completed").map_err(|refusal| refusal.code)
 }
 
 fn base_offsets(appending: &mut [Appending]) -> Vec<Result<i64, ErrorCode>> {
@@ -67,7 +67,7 @@ fn of_producer(id: i64, sequence: i32, value: &[u8]) -> Bytes {
 }
 
 #[test]
-fn while_another_appends_batches_are_left_and_answered_with_their_offsets() {
+fn queued_batches_get_their_offsets() {
     let t = bench_without_syncs();
     let turn = t.hold();
     let mut left = t.leave_each((0..5).map(|_| batch(None)));
@@ -76,11 +76,11 @@ fn while_another_appends_batches_are_left_and_answered_with_their_offsets() {
     t.end(turn);
     assert_eq!(base_offsets(&mut left), [0, 1, 2, 3, 4].map(Ok));
     assert_eq!((t.end_offset(), t.visible()), (5, 5));
-    assert_eq!(t.produce(Acks::Leader).unwrap().base_offset, Offset(5), "the turn is free again");
+    assert_eq!(t.produce(Acks::Leader).unwrap().base_offset, Offset(5), "the combiner is free again");
 }
 
 #[test]
-fn a_reader_that_holds_the_lock_leaves_the_turn_to_those_who_append() {
+fn reader_holding_the_lock_does_not_block_queueing() {
     let t = bench_without_syncs();
     thread::scope(|scope| {
         let reading = t.partition.lock();
@@ -88,7 +88,7 @@ fn a_reader_that_holds_the_lock_leaves_the_turn_to_those_who_append() {
         while t.partition.combiner.try_take().map(Turn::end).is_some() {
             thread::yield_now();
         }
-        // The first waits for the reader; the second waits for nobody.
+        // The first append blocks on the reader. The second is queued without blocking.
         let mut second = t.leave(batch(None), Acks::Leader);
         drop(reading);
         assert_eq!(first.join().unwrap(), Offset(0));
@@ -97,7 +97,7 @@ fn a_reader_that_holds_the_lock_leaves_the_turn_to_those_who_append() {
 }
 
 #[test]
-fn a_refusal_of_one_leaves_the_others_as_they_are() {
+fn rejecting_one_batch_does_not_affect_the_others() {
     let t = bench(u64::MAX, &[1, 2]);
     t.configure(|config| config.min_insync = 2);
     let assignment = t.partition.lock().state.assignment().clone();
@@ -106,7 +106,7 @@ fn a_refusal_of_one_leaves_the_others_as_they_are() {
     t.send(of_producer(7, 0, b"v"), Acks::Leader).unwrap();
     let turn = t.hold();
     let mut left = [
-        t.leave(batch(None), Acks::All), // too few in sync
+        t.leave(batch(None), Acks::All), // not enough in-sync replicas
         t.leave(batch(None), Acks::Leader),
         t.leave(of_producer(7, 9, b"v"), Acks::Leader), // out of order
         t.leave(of_producer(7, 1, b"v"), Acks::Leader),
@@ -123,27 +123,27 @@ fn a_refusal_of_one_leaves_the_others_as_they_are() {
 }
 
 #[test]
-fn an_unsound_batch_is_refused_at_once_and_never_left() {
+fn corrupt_batch_is_rejected_before_it_is_queued() {
     let t = bench_without_syncs();
     let turn = t.hold();
     let mut broken = batch(None).to_vec();
     *broken.last_mut().unwrap() ^= 1;
     let refusal = t.partition.produce(broken.into(), Acks::Leader, 9, NOW).unwrap_err();
     assert_eq!(refusal.code, ErrorCode::CorruptMessage);
-    assert!(turn.end().is_none(), "nothing was left");
+    assert!(turn.end().is_none(), "nothing was queued");
 }
 
 #[test]
-fn a_producers_batches_are_judged_one_by_what_the_other_left() {
+fn sequences_are_validated_against_earlier_queued_batches() {
     let t = bench_without_syncs();
     t.send(of_producer(1, 0, b"v"), Acks::Leader).unwrap();
     let turn = t.hold();
     let mut left = t.leave_each([
-        of_producer(1, 0, b"v"), // repeated, of what was in the log before
+        of_producer(1, 0, b"v"), // duplicate of a batch in the log
         of_producer(2, 0, b"v"),
-        of_producer(2, 0, b"v"), // repeated, of what is left with it
+        of_producer(2, 0, b"v"), // duplicate of a queued batch
         of_producer(2, 1, b"v"),
-        of_producer(2, 3, b"v"), // one is missing
+        of_producer(2, 3, b"v"), // sequence gap
         of_producer(1, 1, b"v"),
         of_producer(2, 2, b"v"),
     ]);
@@ -154,10 +154,10 @@ fn a_producers_batches_are_judged_one_by_what_the_other_left() {
 }
 
 #[test]
-fn a_fault_of_the_disk_fails_all_that_were_written_together_and_all_behind() {
+fn disk_failure_fails_all_queued_batches() {
     let t = bench_without_syncs();
     t.produce(Acks::Leader).unwrap();
-    // The next write has to begin a segment, for which there is no directory any more.
+    // The next write must roll a segment, and its directory no longer exists.
     t.configure(|config| config.log = Arc::new(LogConfig { segment_bytes: 100, ..LogConfig::default() }));
     std::fs::remove_dir_all(t.partition.lock().log.dir()).unwrap();
     let turn = t.hold();
@@ -170,7 +170,7 @@ fn a_fault_of_the_disk_fails_all_that_were_written_together_and_all_behind() {
 }
 
 #[test]
-fn a_fault_of_the_disk_before_the_first_append_fails_all() {
+fn disk_failure_before_the_first_append_fails_all_batches() {
     let t = bench_without_syncs();
     let log_dir = t.partition.log_dir();
     std::fs::remove_dir_all(&log_dir).unwrap();
@@ -182,7 +182,7 @@ fn a_fault_of_the_disk_before_the_first_append_fails_all() {
 }
 
 #[test]
-fn what_was_left_to_a_leader_that_is_none_any_more_is_refused() {
+fn rejects_queued_batches_after_losing_leadership() {
     let t = bench_without_syncs();
     let turn = t.hold();
     let mut left = t.leave_each([batch(None), batch(None)]);
@@ -195,7 +195,7 @@ fn what_was_left_to_a_leader_that_is_none_any_more_is_refused() {
 }
 
 #[test]
-fn what_was_left_to_a_partition_that_is_deleted_is_answered_and_no_fault_of_the_disk() {
+fn deleting_the_partition_fails_queued_batches() {
     let t = bench_without_syncs();
     let turn = t.hold();
     let mut left = t.leave_each([batch(None), batch(None)]);
@@ -206,7 +206,7 @@ fn what_was_left_to_a_partition_that_is_deleted_is_answered_and_no_fault_of_the_
 }
 
 #[test]
-fn a_batch_of_a_client_that_left_is_appended_all_the_same() {
+fn appends_the_queued_batch_of_a_disconnected_client() {
     let t = bench_without_syncs();
     let turn = t.hold();
     drop(t.leave(batch(None), Acks::All));
@@ -216,7 +216,7 @@ fn a_batch_of_a_client_that_left_is_appended_all_the_same() {
 }
 
 #[test]
-fn a_small_batch_that_waits_lets_go_of_the_buffer_it_came_in() {
+fn small_queued_batch_releases_its_receive_buffer() {
     let t = bench_without_syncs();
     let turn = t.hold();
     let frame = batch(None);
@@ -227,14 +227,14 @@ fn a_small_batch_that_waits_lets_go_of_the_buffer_it_came_in() {
 }
 
 #[test]
-fn with_flush_messages_what_is_appended_together_is_durable_by_one_sync() {
+fn one_sync_covers_all_combined_batches() {
     let t = bench(1, &[1]);
     let turn = t.hold();
     let mut left = [
         t.leave(batch(None), Acks::Leader),
         t.leave(of_producer(7, 0, b"v"), Acks::All),
         t.leave(batch(None), Acks::None),
-        t.leave(of_producer(7, 0, b"v"), Acks::Leader), // repeated: it waits with the first
+        t.leave(of_producer(7, 0, b"v"), Acks::Leader), // duplicate: waits with the original
     ];
     t.end(turn);
     let [mut one, mut all, none, mut again] = left.each_mut().map(|one| outcome(one).unwrap());
@@ -243,7 +243,7 @@ fn with_flush_messages_what_is_appended_together_is_durable_by_one_sync() {
     assert_eq!(state(&mut one.durable), Err(TryRecvError::Empty));
     assert_eq!(state(&mut all.commit), Err(TryRecvError::Empty));
     assert_eq!(state(&mut again.durable), Err(TryRecvError::Empty));
-    assert_eq!((t.visible(), t.partition.home.load().flusher.waiting()), (0, 1), "handed to the flusher, once");
+    assert_eq!((t.visible(), t.partition.home.load().flusher.waiting()), (0, 1), "submitted to the flusher once");
     t.sync();
     assert_eq!(
         [state(&mut one.durable), state(&mut all.durable), state(&mut all.commit), state(&mut again.durable)],
@@ -253,7 +253,7 @@ fn with_flush_messages_what_is_appended_together_is_durable_by_one_sync() {
 }
 
 #[test]
-fn with_flush_messages_of_three_the_third_of_those_appended_together_waits() {
+fn with_flush_messages_of_three_the_third_combined_batch_waits() {
     let t = bench(3, &[1]);
     let size = batch(None).len() as i64;
     let two = FetchWaiter::new(2 * size);
@@ -271,7 +271,7 @@ fn with_flush_messages_of_three_the_third_of_those_appended_together_waits() {
     assert_eq!(waits, [false, false, true, false]);
     assert_eq!(t.visible(), 2);
     assert!(is_woken(&two), "two are visible");
-    assert!(!is_woken(&more), "what is held back does not count before it is durable");
+    assert!(!is_woken(&more), "held-back records do not count until they are durable");
     t.sync();
     assert_eq!(state(&mut durable[2]), Ok(Ok(())));
     assert_eq!(t.visible(), 4);
@@ -316,7 +316,7 @@ fn many_and_large_batches_take_several_writes_and_keep_their_order() {
     let turn = t.hold();
     let sizes = (0..200).map(|n| if n % 7 == 0 { 400_000 } else { n });
     let mut left = t.leave_each(sizes.map(|bytes| of_producer(1, 0, &vec![b'x'; bytes])).zip(0..).map(|(batch, n)| {
-        // Each of another producer, so that only size and number keep them apart.
+        // Each batch has its own producer, so that only the size and count limits split the writes.
         let mut batch = batch.to_vec();
         batch[43..51].copy_from_slice(&i64::from(n).to_be_bytes());
         let crc = logbus_wire::batch::compute_crc(&batch);
@@ -328,7 +328,7 @@ fn many_and_large_batches_take_several_writes_and_keep_their_order() {
 }
 
 #[test]
-fn who_appends_for_others_hands_the_rest_on_once_it_has_done_its_share() {
+fn combiner_hands_off_to_a_task_after_its_rounds() {
     let t = bench_without_syncs();
     let runtime = tokio::runtime::Builder::new_current_thread().build().unwrap();
     runtime.block_on(async {
@@ -337,19 +337,26 @@ fn who_appends_for_others_hands_the_rest_on_once_it_has_done_its_share() {
         let mut left = t.leave_each((0..share + 10).map(|_| batch(None)));
         t.end(turn);
         assert!(left[share - 1].try_recv().is_ok());
-        assert!(matches!(left[share].try_recv(), Err(TryRecvError::Empty)), "the answer of its own goes out first");
+        assert!(
+            matches!(left[share].try_recv(), Err(TryRecvError::Empty)),
+            "the combiner's own response is sent first"
+        );
         let mut late = t.leave(batch(None), Acks::Leader);
         for (n, one) in (share..).zip(&mut left[share..]) {
             assert_eq!(one.await.unwrap().unwrap().base_offset, Offset(n as i64));
         }
         tokio::task::yield_now().await;
         assert_eq!(outcome(&mut late).unwrap().base_offset, Offset(share as i64 + 10));
-        assert_eq!(t.produce(Acks::Leader).unwrap().base_offset, Offset(share as i64 + 11), "the turn is free again");
+        assert_eq!(
+            t.produce(Acks::Leader).unwrap().base_offset,
+            Offset(share as i64 + 11),
+            "the combiner is free again"
+        );
     });
 }
 
 #[test]
-fn a_turn_that_dies_with_its_runtime_leaves_nobody_without_an_answer() {
+fn runtime_shutdown_closes_the_channels_of_queued_batches() {
     let t = bench_without_syncs();
     let runtime = tokio::runtime::Builder::new_current_thread().build().unwrap();
     let mut left = {
@@ -361,20 +368,20 @@ fn a_turn_that_dies_with_its_runtime_leaves_nobody_without_an_answer() {
     };
     drop(runtime);
     assert!(matches!(left.last_mut().unwrap().try_recv(), Err(TryRecvError::Closed)));
-    assert!(t.produce(Acks::Leader).is_ok(), "the turn is free again");
+    assert!(t.produce(Acks::Leader).is_ok(), "the combiner is free again");
 }
 
-/// What a producer of the stress tests wrote where: `(offset, sequence)` in the order of its requests.
+/// The batches of one stress test producer, as `(offset, sequence)` in request order.
 type Written = Vec<(i64, i32)>;
 
-/// Whether the log holds exactly what the producers were told, and each producer's batches in the order it sent them.
+/// Asserts that the log holds exactly the acknowledged batches, in the order in which each producer sent them.
 fn check(t: &Bench, written: &[Written]) {
     let mut expected = vec![None; written.iter().map(Vec::len).sum()];
     for (producer, batches) in written.iter().enumerate() {
         assert!(batches.is_sorted(), "producer {producer}: its order is kept");
         for &(offset, sequence) in batches {
             let place = &mut expected[usize::try_from(offset).unwrap()];
-            assert_eq!(place.replace((producer as i64, sequence)), None, "offset {offset} was given once");
+            assert_eq!(place.replace((producer as i64, sequence)), None, "offset {offset} was assigned once");
         }
     }
     let (mut offset, mut found) = (Offset(0), Vec::new());
@@ -391,15 +398,15 @@ fn check(t: &Bench, written: &[Written]) {
     assert_eq!(t.end_offset(), expected.len() as i64);
 }
 
-/// Ends a test that hangs: it waits for an answer that never comes.
+/// Runs `work` with a timeout, so that a lost response fails the test instead of hanging it.
 fn in_time<R: Send + 'static>(work: impl FnOnce() -> R + Send + 'static) -> R {
     let (done, wait) = std::sync::mpsc::channel();
     thread::spawn(move || done.send(work()));
-    wait.recv_timeout(Duration::from_secs(120)).expect("every append is answered")
+    wait.recv_timeout(Duration::from_secs(120)).expect("every append completes")
 }
 
 #[test]
-fn many_threads_that_pipeline_to_one_partition_are_all_answered_in_their_order() {
+fn pipelined_appends_from_many_threads_complete_in_order() {
     const THREADS: i64 = 8;
     const EACH: i32 = 1500;
     const IN_FLIGHT: usize = 5;
@@ -433,7 +440,7 @@ fn many_threads_that_pipeline_to_one_partition_are_all_answered_in_their_order()
 }
 
 #[test]
-fn many_tasks_with_readers_and_syncs_between_them_lose_nothing() {
+fn concurrent_appends_reads_and_syncs_lose_nothing() {
     const TASKS: i64 = 50;
     const EACH: i32 = 100;
     in_time(|| {

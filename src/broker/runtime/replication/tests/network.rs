@@ -1,4 +1,4 @@
-//! The fetcher, against a leader behind a socket.
+//! Tests the fetcher against a mock leader on a real socket.
 
 use std::time::Duration;
 
@@ -23,16 +23,17 @@ use logbus_wire::messages::list_offsets::{
 use logbus_wire::records::metadata::{BrokerEndpoint, MetadataRecord, RegisterBrokerRecord};
 use logbus_wire::schema::Message;
 
-/// Looks, milliseconds apart, before a test gives up: minutes, which only one that hangs waits for.
+/// Number of polls, a few milliseconds apart, before a test fails. This adds up to minutes, which only a hung test
+/// reaches.
 const POLLS: i32 = 20_000;
 
-/// What the leader does with requests.
+/// How the mock leader handles requests.
 #[derive(Clone, Copy, PartialEq)]
 enum Mood {
     Serves,
-    /// Ends each connection at its first fetch.
+    /// Closes each connection at its first fetch.
     HangsUp,
-    /// Answers a fetch after a while, as over a slow link.
+    /// Delays each fetch response, as a slow link does.
     TakesItsTime,
 }
 
@@ -79,7 +80,7 @@ impl Leader {
             let length = (out.len() - 4) as u32;
             out[..4].copy_from_slice(&length.to_be_bytes());
             if stream.write_all(&out).await.is_err() {
-                // The follower hung up.
+                // The follower disconnected.
                 return;
             }
         }
@@ -99,7 +100,7 @@ impl Leader {
         ApiVersionsResponse { api_keys, ..ApiVersionsResponse::default() }
     }
 
-    /// Keeps no sessions, and waits a moment where there is nothing.
+    /// Serves a fetch without a session, and waits briefly if there are no records.
     async fn fetch(&self, request: &FetchRequest) -> FetchResponse {
         let first = self.read(request);
         let has_data =
@@ -168,7 +169,7 @@ impl Leader {
     }
 }
 
-/// A leader behind a socket, and a follower with its fetchers.
+/// A mock leader on a socket, and a follower with its fetchers.
 struct Pair {
     leader: Arc<Leader>,
     node: Node,
@@ -251,7 +252,7 @@ impl Pair {
 }
 
 #[tokio::test]
-async fn a_fetcher_keeps_a_follower_in_step_and_stops_when_it_is_told() {
+async fn fetcher_keeps_the_follower_in_sync_until_stopped() {
     let pair = pair_over_a_socket().await;
     pair.node.produce(b"before it begins", Acks::All).unwrap();
     pair.replication.start();
@@ -269,7 +270,7 @@ async fn a_fetcher_keeps_a_follower_in_step_and_stops_when_it_is_told() {
 }
 
 #[tokio::test]
-async fn a_fetcher_comes_back_to_a_leader_that_hung_up() {
+async fn fetcher_reconnects_after_a_disconnect() {
     let pair = pair_over_a_socket().await;
     *pair.leader.mood.lock() = Mood::HangsUp;
     pair.node.produce(b"a", Acks::All).unwrap();
@@ -282,7 +283,7 @@ async fn a_fetcher_comes_back_to_a_leader_that_hung_up() {
 }
 
 #[tokio::test]
-async fn partitions_that_keep_coming_do_not_keep_a_slow_answer_from_arriving() {
+async fn new_partitions_do_not_starve_a_slow_response() {
     let pair = pair_over_a_socket().await;
     *pair.leader.mood.lock() = Mood::TakesItsTime;
     pair.node.produce(b"a", Acks::Leader).unwrap();
@@ -297,7 +298,7 @@ async fn partitions_that_keep_coming_do_not_keep_a_slow_answer_from_arriving() {
     });
     let another = pair.replicas.by_id(Uuid(8), 0).unwrap();
     for epoch in 0.. {
-        assert!(epoch < POLLS, "no answer came");
+        assert!(epoch < POLLS, "no response arrived");
         pair.replication.follow(&another, BrokerId(1), LeaderEpoch(epoch));
         tokio::time::sleep(Duration::from_millis(20)).await;
         if pair.follower.lock().log.end_offset() == Offset(1) {
@@ -308,12 +309,12 @@ async fn partitions_that_keep_coming_do_not_keep_a_slow_answer_from_arriving() {
 }
 
 #[tokio::test]
-async fn a_fetcher_finds_the_beginning_of_a_leaders_log() {
+async fn fetcher_finds_the_leaders_log_start_offset() {
     let pair = pair_over_a_socket().await;
     for _ in 0..3 {
         pair.node.produce(b"a", Acks::Leader).unwrap();
     }
-    // As if it had been committed, and deleted, before the follower came.
+    // As if the records were committed and deleted before the follower started.
     {
         let mut inner = pair.node.partition.lock();
         inner.log.delete_records(Offset(2)).unwrap();
@@ -325,12 +326,13 @@ async fn a_fetcher_finds_the_beginning_of_a_leaders_log() {
 }
 
 #[tokio::test]
-async fn the_answer_to_a_term_that_is_over_does_not_end_the_one_after_it() {
+async fn response_for_an_old_leader_epoch_does_not_end_the_next_one() {
     let pair = pair_over_a_socket().await;
     pair.replication.start();
     pair.in_step().await;
     for epoch in 1..=12 {
-        // Somewhere in the fetch that waits at the leader, who stays and answers once it has heard of the term.
+        // Change the epoch at varying points of the waiting fetch. The leader stays the same, and responds once it has
+        // the new epoch.
         tokio::time::sleep(Duration::from_millis(epoch % 7)).await;
         let epoch = i32::try_from(epoch).unwrap();
         let next = assignment(1, epoch, epoch, &[1, 2]);
