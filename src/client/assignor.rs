@@ -6,23 +6,23 @@ use bytes::Bytes;
 
 use logbus_wire::codec::{DecodeError, Put as _, Reader, Writer};
 
-/// A partition by name.
+/// A topic name and a partition index.
 pub type At = (String, i32);
 
-/// How a group's partitions are shared out.
+/// A partition assignment strategy.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Assignor {
-    /// A range of each topic's partitions to each member.
+    /// Assigns each member a contiguous range of each topic's partitions.
     Range,
-    /// All partitions in turn to all members.
+    /// Assigns all partitions to the members in turn.
     RoundRobin,
 }
 
 impl Assignor {
-    /// Those that this client offers, the preferred one first.
+    /// The assignors that this client supports, in order of preference.
     pub const OFFERED: [Assignor; 2] = [Assignor::Range, Assignor::RoundRobin];
 
-    /// The name in the group protocol.
+    /// Returns the assignor's name in the group protocol.
     pub const fn name(self) -> &'static str {
         match self {
             Assignor::Range => "range",
@@ -30,12 +30,13 @@ impl Assignor {
         }
     }
 
-    /// The assignor of a name.
+    /// Returns the assignor with the given name.
     pub fn of(name: &str) -> Option<Assignor> {
         Assignor::OFFERED.into_iter().find(|a| a.name() == name)
     }
 
-    /// Shares out partitions: `members` with the topics each wants, `partitions` by topic.
+    /// Assigns partitions to members. `members` has each member's subscribed topics, and `partitions` has each topic's
+    /// partition count.
     pub fn assign(
         self,
         members: &BTreeMap<String, Vec<String>>,
@@ -86,7 +87,7 @@ fn round_robin(members: &BTreeMap<String, Vec<String>>, partitions: &BTreeMap<St
     }
 }
 
-/// What a member says when it joins (`ConsumerProtocolSubscription` version 0).
+/// Encodes a subscription for JoinGroup (`ConsumerProtocolSubscription` version 0).
 pub fn encode_subscription(topics: &[String]) -> Bytes {
     let mut out = Writer::new();
     out.put(&0i16.to_be_bytes());
@@ -98,10 +99,10 @@ pub fn encode_subscription(topics: &[String]) -> Bytes {
     out.into()
 }
 
-/// The topics of a subscription of any version: later ones only append.
+/// Decodes the topics of a subscription. Any version works, because later versions only append fields.
 ///
 /// # Errors
-/// [`DecodeError`] when the bytes are not a subscription.
+/// [`DecodeError`] if the bytes are not a subscription.
 pub fn decode_subscription(bytes: Bytes) -> Result<Vec<String>, DecodeError> {
     let mut reader = Reader::new(bytes);
     reader.i16()?;
@@ -113,7 +114,7 @@ pub fn decode_subscription(bytes: Bytes) -> Result<Vec<String>, DecodeError> {
     Ok(topics)
 }
 
-/// What a member is given (`ConsumerProtocolAssignment` version 0).
+/// Encodes a member's assignment (`ConsumerProtocolAssignment` version 0).
 pub fn encode_assignment(partitions: &[At]) -> Bytes {
     let mut by_topic: BTreeMap<&str, Vec<i32>> = BTreeMap::new();
     for (topic, partition) in partitions {
@@ -133,10 +134,11 @@ pub fn encode_assignment(partitions: &[At]) -> Bytes {
     out.into()
 }
 
-/// The partitions of an assignment of any version; none for empty bytes, as a member without partitions gets them.
+/// Decodes an assignment of any version. Empty bytes, which a member without partitions receives, decode to no
+/// partitions.
 ///
 /// # Errors
-/// [`DecodeError`] when the bytes are not an assignment.
+/// [`DecodeError`] if the bytes are not an assignment.
 pub fn decode_assignment(bytes: Bytes) -> Result<Vec<At>, DecodeError> {
     if bytes.is_empty() {
         return Ok(Vec::new());
@@ -179,14 +181,14 @@ mod tests {
     }
 
     #[test]
-    fn range_gives_the_first_members_the_larger_shares_of_each_topic() {
+    fn range_assigns_extra_partitions_to_the_first_members() {
         let shares =
             Assignor::Range.assign(&members(&[("a", &["t", "u"]), ("b", &["t"])]), &counts(&[("t", 3), ("u", 1)]));
         assert_eq!(show(&shares), ["a: t-0 t-1 u-0", "b: t-2"]);
     }
 
     #[test]
-    fn round_robin_goes_on_from_topic_to_topic_and_skips_who_does_not_subscribe() {
+    fn round_robin_continues_across_topics_and_skips_unsubscribed_members() {
         let shares = Assignor::RoundRobin
             .assign(&members(&[("a", &["t", "u"]), ("b", &["t"])]), &counts(&[("t", 3), ("u", 2), ("x", 9)]));
         assert_eq!(show(&shares), ["a: t-0 t-2 u-0 u-1", "b: t-1"]);

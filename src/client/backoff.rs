@@ -1,10 +1,10 @@
-//! The one policy by which this client tries again.
+//! The client's retry policy.
 
 use std::time::{Duration, Instant};
 
 use super::ClientConfig;
 
-/// Pauses that double up to a maximum, each a fifth longer or shorter by chance, until a deadline.
+/// Exponential backoff with 20% jitter, a maximum delay and a deadline.
 #[derive(Debug)]
 pub struct Backoff {
     next: Duration,
@@ -14,12 +14,12 @@ pub struct Backoff {
 }
 
 impl Backoff {
-    /// A policy that ends after the client's API timeout.
+    /// Creates a backoff whose deadline is the client's API timeout.
     pub fn new(config: &ClientConfig) -> Backoff {
         Backoff::within(config, config.api_timeout)
     }
 
-    /// A policy that ends after `time`.
+    /// Creates a backoff whose deadline is `time` from now.
     pub fn within(config: &ClientConfig, time: Duration) -> Backoff {
         Backoff {
             next: config.retry_backoff,
@@ -29,12 +29,12 @@ impl Backoff {
         }
     }
 
-    /// Time left until the deadline.
+    /// Returns the time left until the deadline.
     pub fn left(&self) -> Duration {
         self.deadline.saturating_duration_since(Instant::now())
     }
 
-    /// Waits for the next try; `false` when the deadline would pass before it.
+    /// Sleeps until the next attempt. Returns `false` without sleeping if the deadline would pass first.
     pub async fn pause(&mut self) -> bool {
         let wait = self.step();
         if wait >= self.left() {
@@ -52,13 +52,13 @@ impl Backoff {
     }
 }
 
-/// A seed from the process's own randomness; only spreads load, guards nothing.
+/// Returns a random seed. It is only for spreading load, not for security.
 pub(super) fn seed() -> u64 {
     use std::hash::BuildHasher as _;
     std::hash::RandomState::new().hash_one(0u8) | 1
 }
 
-/// The next number of a xorshift sequence.
+/// Returns the next number of a xorshift sequence.
 pub(super) fn roll(state: &mut u64) -> u64 {
     *state ^= *state << 13;
     *state ^= *state >> 7;
@@ -71,7 +71,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn pauses_double_to_their_maximum_within_a_fifth() {
+    fn delays_double_up_to_the_maximum_with_jitter() {
         let mut backoff = Backoff::new(&ClientConfig::new(vec![]));
         for expected in [100u128, 200, 400, 800, 1000, 1000] {
             let step = backoff.step().as_millis();

@@ -1,4 +1,4 @@
-//! A handle on a cluster: one connection a broker, requests to the broker they belong to, one retry policy.
+//! A handle to a cluster: one connection per broker, request routing and retries.
 
 mod connections;
 
@@ -19,16 +19,16 @@ use logbus_wire::messages::find_coordinator::{FindCoordinatorRequest, FindCoordi
 use logbus_wire::messages::metadata::MetadataRequest;
 use logbus_wire::schema::Request;
 
-/// How often a request is sent again on a new connection. A broker that hangs up on the same request every time does not
-/// like it; asking on would only hide that.
+/// Maximum number of times that a request is resent on a new connection. A broker that disconnects on every attempt is
+/// rejecting the request, and more retries would only hide that.
 const RECONNECTS: usize = 3;
 
-/// The broker that a request belongs to.
+/// The destination of a request.
 #[derive(Clone, Copy, Debug)]
 pub enum Target<'a> {
-    /// Whichever answers.
+    /// Any reachable broker.
     Any,
-    /// The broker that takes administrative requests.
+    /// The broker that handles admin requests.
     Controller,
     /// One broker, by id.
     Broker(i32),
@@ -38,7 +38,7 @@ pub enum Target<'a> {
     Transaction(&'a str),
 }
 
-/// What is coordinated: `FindCoordinatorRequest.KeyType`, and the name.
+/// A `FindCoordinatorRequest.KeyType` and the group id or transactional id.
 type Coordinated = (i8, String);
 
 const GROUP: i8 = 0;
@@ -58,14 +58,14 @@ struct View {
 struct Inner {
     config: ClientConfig,
     slots: Mutex<HashMap<String, Slot>>,
-    /// For questions whose answers may be held back.
+    /// Dedicated connections for requests whose responses the broker may delay.
     asides: Mutex<HashMap<String, Connection>>,
     view: Mutex<View>,
     silent: Silent,
     is_stuck: AtomicBool,
 }
 
-/// A cluster. Clones share connections and what is known of the cluster. Creating one does no I/O.
+/// A handle to a cluster. Clones share connections and cached metadata. Creating one does no I/O.
 #[derive(Clone)]
 pub struct Cluster {
     inner: Arc<Inner>,
@@ -78,7 +78,7 @@ impl std::fmt::Debug for Cluster {
 }
 
 impl Cluster {
-    /// A handle that connects when it is first used.
+    /// Creates a handle that connects on first use.
     pub fn new(config: ClientConfig) -> Cluster {
         let view = Mutex::new(View { controller: -1, ..View::default() });
         Cluster {
@@ -93,30 +93,31 @@ impl Cluster {
         }
     }
 
-    /// Its settings.
+    /// Returns the client config.
     pub fn config(&self) -> &ClientConfig {
         &self.inner.config
     }
 
-    /// Sends a request to where it belongs, and again while the answer says that it was the wrong place or too early.
+    /// Sends a request to its target, and retries while the response reports that the broker is the wrong one or is not
+    /// ready.
     ///
     /// # Errors
-    /// [`ClientError`] when no answer came within `default.api.timeout.ms`. Error codes inside the answer that do not
-    /// speak of routing are left to the caller.
+    /// [`ClientError`] if no response arrives within `default.api.timeout.ms`. Error codes in the response that are not
+    /// about routing are left to the caller.
     pub async fn request<R: Routed>(&self, target: Target<'_>, request: &R) -> Result<R::Response> {
         self.request_up_to(target, request, i16::MAX).await
     }
 
-    /// As [`Cluster::request`], in no newer version than `cap`.
+    /// Like [`Cluster::request`], but uses at most version `cap`.
     ///
     /// # Errors
-    /// As [`Cluster::request`].
+    /// See [`Cluster::request`].
     pub async fn request_up_to<R: Routed>(&self, target: Target<'_>, request: &R, cap: i16) -> Result<R::Response> {
         self.try_until_answered(target, request, request, cap).await
     }
 
-    /// As [`Cluster::request`], but sends `again` after the first try: for a request that leaves out what was said before,
-    /// where nobody knows what the broker took in of the try that failed.
+    /// Like [`Cluster::request`], but sends `retry_request` on retries. This is for incremental requests, where it is
+    /// unknown whether the broker processed the failed attempt.
     pub(super) async fn request_anew<R: Routed>(
         &self,
         target: Target<'_>,
@@ -164,7 +165,7 @@ impl Cluster {
                         return Err(e);
                     }
                 }
-                // It hangs, and another may tell as well; what changes something is not sent twice.
+                // The broker is unresponsive, and another can serve the request. Only read-only requests are resent.
                 Err(ClientError::TimedOut { .. })
                     if matches!(target, Target::Any)
                         && self.inner.config.patience.is_some()
@@ -174,14 +175,14 @@ impl Cluster {
                     reconnects += 1;
                 }
                 Err(e @ ClientError::NoController { .. }) => return Err(e),
-                // A coordinator that is not ready yet is worth waiting for.
+                // Wait for a coordinator that is not ready yet.
                 Err(e) if e.code().is_some_and(super::routing::is_transient) => {
                     self.forget(target);
                     if !backoff.pause().await {
                         return Err(e);
                     }
                 }
-                // And so is the one that takes over from a broker that is gone, as long as any other answers.
+                // Wait for failover from a broker that is down, as long as some other broker responds.
                 Err(e) if e.is_unreachable() && !matches!(target, Target::Any | Target::Broker(_)) => {
                     self.forget(target);
                     if self.any().await.is_err() || !backoff.pause().await {
@@ -194,8 +195,8 @@ impl Cluster {
         }
     }
 
-    /// Pauses between tries: for as long as the operation may take, or, where silence is looked into, for as long as an
-    /// election takes at most.
+    /// Returns the backoff for retries. It lasts for the API timeout or, if unresponsive brokers are detected, for the
+    /// longest time that an election takes.
     pub(super) fn backoff(&self) -> Backoff {
         let config = &self.inner.config;
         let alone = if self.inner.is_stuck.load(Ordering::Relaxed) { 1 } else { ALONE };
@@ -203,7 +204,7 @@ impl Cluster {
         Backoff::within(config, settled.min(config.api_timeout))
     }
 
-    /// Drops what led to the wrong broker.
+    /// Invalidates the cached broker for `target`.
     fn forget(&self, target: Target<'_>) {
         let mut view = self.inner.view.lock();
         match target {
@@ -214,52 +215,52 @@ impl Cluster {
         }
     }
 
-    /// Looks for the coordinator anew at the next request to it.
+    /// Invalidates the cached coordinator, so that the next request looks it up again.
     pub(super) fn forget_coordinator(&self, group: &str) {
         self.forget(Target::Group(group));
     }
 
-    /// Asks who leads the quorum, on a connection for that alone: while nobody does the answer is held back, and with it all
-    /// that come after it.
+    /// Sends DescribeQuorum on a dedicated connection. While the quorum has no leader, the broker delays the response,
+    /// which would block all later responses on a shared connection.
     ///
     /// # Errors
-    /// [`ClientError`] when the broker cannot be reached, or does not know the question.
+    /// [`ClientError`] if the broker is unreachable or does not support the request.
     pub async fn ask_who_leads(&self, target: Target<'_>) -> Result<DescribeQuorumResponse> {
         self.aside(target).await?.send(&who_leads()).await
     }
 
-    /// Opens the connection for [`Cluster::ask_who_leads`], so that only the question itself takes time then: over TLS and with
-    /// a login a connection may take longer than an election.
+    /// Opens the connection for [`Cluster::describe_quorum`] ahead of time, so that the request's latency excludes it.
+    /// With TLS and SASL, connecting can take longer than an election.
     ///
     /// # Errors
-    /// [`ClientError`] when the broker cannot be reached.
+    /// [`ClientError`] if the broker is unreachable.
     pub async fn prepare_to_ask(&self, target: Target<'_>) -> Result<()> {
         self.aside(target).await.map(drop)
     }
 
-    /// Notes that nobody can elect leaders or coordinators now, so that there is little to wait for.
+    /// Records that no leaders or coordinators can be elected right now, which shortens retries.
     pub fn expect_no_elections(&self) {
         self.inner.is_stuck.store(true, Ordering::Relaxed);
     }
 
-    /// Asks this broker from now on where any will do.
+    /// Uses this broker from now on for requests that any broker can serve.
     pub fn begin_with(&self, broker: &Broker) {
         self.inner.view.lock().entry = Some(broker.address());
     }
 
-    /// The id of the broker that coordinates a group; waits for one, as the first question about any group makes the
-    /// cluster create the topic that coordinators need.
+    /// Returns the id of a group's coordinator. Waits until there is one, because the first lookup of any group makes
+    /// the cluster create the offsets topic.
     ///
     /// # Errors
-    /// [`ClientError::Refused`] with COORDINATOR_NOT_AVAILABLE when there is none within `default.api.timeout.ms`.
+    /// [`ClientError::Refused`] with COORDINATOR_NOT_AVAILABLE if there is none within `default.api.timeout.ms`.
     pub async fn coordinator(&self, group: &str) -> Result<i32> {
         self.settled_coordinator(GROUP, group).await
     }
 
-    /// The id of the broker that coordinates a transactional id.
+    /// Returns the id of the coordinator for a transactional id.
     ///
     /// # Errors
-    /// As [`Cluster::coordinator`].
+    /// See [`Cluster::coordinator`].
     pub async fn transaction_coordinator(&self, transactional_id: &str) -> Result<i32> {
         self.settled_coordinator(TRANSACTION, transactional_id).await
     }
@@ -308,7 +309,7 @@ impl Cluster {
         Ok(id)
     }
 
-    /// Asks for brokers and topics, and remembers the leaders.
+    /// Fetches broker and topic metadata, and caches the partition leaders.
     pub fn metadata<'a>(&'a self, topics: Topics<'a>) -> Work<'a, Result<Metadata>> {
         Box::pin(self.ask_for_metadata(topics))
     }
@@ -318,7 +319,7 @@ impl Cluster {
         let mut backoff = Backoff::new(&self.inner.config);
         loop {
             let metadata = self.look_anywhere(topics, &mut backoff).await?;
-            // A topic that was just created by this request has no leader for a moment.
+            // A topic that this request just created briefly has no leader.
             let settling = |t: &Topic| {
                 t.error == ErrorCode::LeaderNotAvailable || (created && t.error == ErrorCode::UnknownTopicOrPartition)
             };
@@ -328,7 +329,7 @@ impl Cluster {
         }
     }
 
-    /// One Metadata request, on another connection where one breaks.
+    /// Sends one Metadata request to any broker, and reconnects if the connection fails.
     async fn look_anywhere(&self, topics: Topics<'_>, backoff: &mut Backoff) -> Result<Metadata> {
         let mut reconnects = 0;
         loop {
@@ -346,7 +347,7 @@ impl Cluster {
         }
     }
 
-    /// One Metadata request on one connection; what it says is remembered.
+    /// Sends one Metadata request on `connection` and caches the result.
     async fn look(&self, connection: &Connection, topics: Topics<'_>) -> Result<Metadata> {
         let request: MetadataRequest = Metadata::request(topics);
         let metadata = Metadata::of(connection.send(&request).await?);
@@ -359,10 +360,10 @@ impl Cluster {
         Ok(metadata)
     }
 
-    /// One topic, from memory or asked for; `fresh` asks in any case.
+    /// Returns a topic's metadata from the cache, or fetches it. `fresh` bypasses the cache.
     ///
     /// # Errors
-    /// [`ClientError::Refused`] when the topic is not there.
+    /// [`ClientError::Refused`] if the topic does not exist.
     pub async fn topic(&self, name: &str, fresh: bool) -> Result<Topic> {
         let known = self.inner.view.lock().topics.get(name).filter(|t| t.error.is_ok()).cloned();
         if let Some(topic) = known.filter(|_| !fresh) {
@@ -380,21 +381,22 @@ impl Cluster {
         }
     }
 
-    /// The leader of a partition as last known; `None` when unknown or without leader.
+    /// Returns the cached leader of a partition, or `None` if the partition is unknown or has no leader.
     pub fn leader(&self, topic: &str, partition: i32) -> Option<i32> {
         let view = self.inner.view.lock();
         let topic = view.topics.get(topic)?;
-        // They are sorted, and nearly always complete: a producer asks for each of thousands, again and again.
+        // Partitions are sorted and nearly always contiguous, so try direct indexing first. A producer calls this
+        // repeatedly for thousands of partitions.
         let at = usize::try_from(partition).ok()?;
         let direct = topic.partitions.get(at).filter(|p| p.index == partition);
         let found = direct.or_else(|| topic.partitions.iter().find(|p| p.index == partition))?;
         (found.leader >= 0).then_some(found.leader)
     }
 
-    /// Looks up the leaders of these topics again, ignoring what cannot be had.
+    /// Refreshes the leaders of these topics, ignoring per-topic errors.
     ///
     /// # Errors
-    /// [`ClientError`] when no broker answers.
+    /// [`ClientError`] if no broker responds.
     pub async fn refresh_leaders(&self, topics: &[String]) -> Result<()> {
         if topics.is_empty() {
             return Ok(());
@@ -402,17 +404,17 @@ impl Cluster {
         self.metadata(Topics::Named(topics)).await.map(drop)
     }
 
-    /// As [`Cluster::refresh_leaders`], for who writes: a topic that was deleted is made again where the cluster does
-    /// so by itself. Does not wait until it has a leader.
+    /// Like [`Cluster::refresh_leaders`], for producers: a deleted topic is recreated if the cluster auto-creates
+    /// topics. Does not wait for it to have a leader.
     ///
     /// # Errors
-    /// [`ClientError`] when no broker answers.
+    /// [`ClientError`] if no broker responds.
     pub async fn refresh_or_create(&self, topics: &[String]) -> Result<()> {
         let mut backoff = Backoff::new(&self.inner.config);
         self.look_anywhere(Topics::NamedOrCreated(topics), &mut backoff).await.map(drop)
     }
 
-    /// Splits items by the leader of their partition. The second list has those without a known leader.
+    /// Groups items by the leader of their partition. The second value has the items without a known leader.
     pub fn by_leader<T>(
         &self,
         items: impl IntoIterator<Item = T>,
@@ -430,12 +432,12 @@ impl Cluster {
         (led, leaderless)
     }
 
-    /// Whether an error of a partition calls for another look at the leaders.
+    /// Returns whether a partition error calls for a metadata refresh.
     pub fn is_leadership_error(code: ErrorCode) -> bool {
         is_leadership(code)
     }
 
-    /// Sends to a broker by id with a limit on the wait; for requests that the broker holds.
+    /// Sends a request to a broker with a custom timeout, for requests that the broker may delay.
     pub async fn send_to<R: Request>(&self, broker: i32, request: &R, timeout: Duration) -> Result<R::Response> {
         self.broker(broker).await?.send_within(request, timeout).await
     }
@@ -450,7 +452,7 @@ mod tests {
     use logbus_wire::messages::find_coordinator::Coordinator;
 
     #[tokio::test]
-    async fn a_coordinator_that_is_gone_is_looked_for_again_as_long_as_others_answer() {
+    async fn finds_a_new_coordinator_when_the_old_one_is_unreachable() {
         let dead = std::net::TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap();
         let mut lookups = 0;
         let cluster = scripted::cluster(move |asked| match asked.key {

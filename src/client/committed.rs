@@ -1,4 +1,4 @@
-//! Offsets that groups have committed: reading and writing them.
+//! Fetching and committing consumer group offsets.
 
 use std::collections::BTreeMap;
 
@@ -14,28 +14,28 @@ use logbus_wire::messages::offset_fetch::{
     OffsetFetchResponseTopics,
 };
 
-/// What a group has committed, by partition.
+/// A group's committed offsets, by partition.
 pub type Committed = BTreeMap<At, Result<CommittedOffset, ErrorCode>>;
 
-/// What a group has committed for a partition.
+/// A group's committed offset for one partition.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct CommittedOffset {
-    /// The offset of the next record to read; -1 when nothing is committed.
+    /// The offset of the next record to read, or -1 if nothing is committed.
     pub offset: i64,
     /// The leader epoch of the last record read; -1 if unknown.
     pub leader_epoch: i32,
-    /// What the committer noted.
+    /// The metadata string stored with the offset.
     pub metadata: String,
 }
 
 impl CommittedOffset {
-    /// An offset and no more.
+    /// Creates an offset without a leader epoch or metadata.
     pub(super) const fn at(offset: i64) -> CommittedOffset {
         CommittedOffset { offset, leader_epoch: -1, metadata: String::new() }
     }
 }
 
-/// A member as it commits.
+/// The identity of the member that commits.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Committer<'a> {
     pub(super) member_id: &'a str,
@@ -51,10 +51,10 @@ fn by_topic<'a, T>(items: impl IntoIterator<Item = (&'a At, T)>) -> BTreeMap<&'a
     topics
 }
 
-/// Reads what a group has committed, for some partitions or for all.
+/// Fetches a group's committed offsets for the given partitions, or for all.
 pub(super) async fn fetch(cluster: &Cluster, group: &str, wanted: Option<&[At]>) -> Result<Committed> {
     let topics = wanted.map(|wanted| by_topic(wanted.iter().map(|at| (at, at.1))));
-    // The first question about any group makes the cluster create the topic that coordinators need.
+    // The first lookup of any group makes the cluster create the offsets topic.
     cluster.coordinator(group).await?;
     let connection = cluster.connection(Target::Group(group)).await?;
     let mut request = OffsetFetchRequest { require_stable: false, ..Default::default() };
@@ -109,7 +109,7 @@ fn committed(
     }
 }
 
-/// Commits offsets, as a member or, with none, from outside a group that has no members.
+/// Commits offsets as a member or, without `committer`, on behalf of an empty group.
 pub(super) async fn commit(
     cluster: &Cluster,
     group: &str,
@@ -144,11 +144,11 @@ pub(super) async fn commit(
 }
 
 impl Cluster {
-    /// Reads all that several groups of one coordinator have committed, in one request (KIP-709). A group whose coordinator
-    /// it is not any more, and any group of a broker older than 3.0, is asked for alone.
+    /// Fetches all committed offsets of several groups that share a coordinator, in one request (KIP-709). Falls back
+    /// to one request per group if the coordinator has moved or the broker is older than 3.0.
     ///
     /// # Errors
-    /// [`ClientError`] when the broker cannot be asked. Each group has its own answer.
+    /// [`ClientError`] if the request fails. Each group has its own result.
     pub async fn committed_by_many(
         &self,
         coordinator: i32,
@@ -181,27 +181,27 @@ impl Cluster {
         Ok(told)
     }
 
-    /// Reads what a group has committed, for some partitions or for all.
+    /// Fetches a group's committed offsets for the given partitions, or for all.
     ///
     /// # Errors
-    /// [`ClientError`] when the coordinator cannot be asked or refuses.
+    /// [`ClientError`] if the coordinator is unreachable or returns an error.
     pub async fn committed(&self, group: &str, wanted: Option<&[At]>) -> Result<Committed> {
         fetch(self, group, wanted).await
     }
 
-    /// Commits offsets for a group without members.
+    /// Commits offsets for an empty group.
     ///
     /// # Errors
-    /// [`ClientError`] when the coordinator cannot be asked. Each partition has its own answer.
+    /// [`ClientError`] if the request fails. Each partition has its own result.
     pub async fn commit_offsets(&self, group: &str, offsets: &[(At, i64)]) -> Result<BTreeMap<At, ErrorCode>> {
         let plain = |(at, offset): &(At, i64)| (at.clone(), CommittedOffset::at(*offset));
         commit(self, group, None, &offsets.iter().map(plain).collect::<Vec<_>>()).await
     }
 
-    /// Commits offsets for a group without members, with the epochs and notes that were committed before.
+    /// Commits saved offsets, with their leader epochs and metadata, for an empty group.
     ///
     /// # Errors
-    /// [`ClientError`] when the coordinator cannot be asked. Each partition has its own answer.
+    /// [`ClientError`] if the request fails. Each partition has its own result.
     pub async fn commit_saved(
         &self,
         group: &str,

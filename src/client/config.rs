@@ -1,4 +1,4 @@
-//! Settings of the client, under the Java client's names.
+//! Client configuration, with the Java client's config names.
 
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
@@ -9,13 +9,13 @@ use super::silence::{LONGEST_PATIENCE, PATIENCE};
 use super::{ClientError, Guard, Properties, Result, Security, Work};
 use logbus_config::is_provider_setting;
 
-/// How long a change waits for an active controller by default. An election takes about three seconds.
+/// Default time that a metadata change waits for an active controller. An election takes about three seconds.
 const DEFAULT_ELECTION_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// Settings that lie under those of every client of this process: a profile's, for tools that know of none.
+/// Base config for every client in this process. It supplies a profile to tools that do not know about profiles.
 static BASE: OnceLock<Properties> = OnceLock::new();
 
-/// Lays settings under those of every client that this process makes from now on. Counts once.
+/// Sets the base config for every client that this process creates from now on. Only the first call has an effect.
 pub fn set_base(properties: Properties) {
     let _ = BASE.set(properties);
 }
@@ -31,50 +31,51 @@ pub(crate) fn resolve_own(properties: &Properties) -> Result<Properties> {
     properties.over(&providers.map(|(key, value)| (key.to_owned(), value.to_owned())).collect()).resolved()
 }
 
-/// How to reach a cluster.
+/// The configuration for connecting to a cluster.
 #[derive(Clone, Debug)]
 pub struct ClientConfig {
-    /// `host:port` to begin with.
+    /// Bootstrap servers, as `host:port`.
     pub bootstrap: Vec<String>,
-    /// `client.id`: what the broker's logs and quotas call this client.
+    /// `client.id`: the client's name in the broker's logs and quotas.
     pub client_id: String,
     /// `socket.connection.setup.timeout.ms`.
     pub connect_timeout: Duration,
-    /// `bootstrap.resolve.timeout.ms`: how long tools ask for the addresses of bootstrap servers; zero for once (KIP-909).
+    /// `bootstrap.resolve.timeout.ms`: how long tools retry resolving the bootstrap servers. Zero means one attempt
+    /// (KIP-909).
     pub resolve_timeout: Duration,
-    /// `request.timeout.ms`: the longest wait for one answer.
+    /// `request.timeout.ms`: maximum time to wait for one response.
     pub request_timeout: Duration,
-    /// `default.api.timeout.ms`: the longest time for an operation with its retries.
+    /// `default.api.timeout.ms`: maximum time for an operation, including retries.
     pub api_timeout: Duration,
-    /// How long a broker may be silent before another is asked, or it is named; `None` for who carries records, and for
-    /// brokers among themselves, who have rules of their own for that.
+    /// Time without a response after which the client tries another broker or reports this one as unresponsive. `None`
+    /// for producers and consumers, and for inter-broker clients, which have their own rules.
     pub patience: Option<Duration>,
-    /// First pause between two tries (`retry.backoff.ms`).
+    /// Initial delay between retries (`retry.backoff.ms`).
     pub retry_backoff: Duration,
-    /// Longest pause between two tries (`retry.backoff.max.ms`).
+    /// Maximum delay between retries (`retry.backoff.max.ms`).
     pub retry_backoff_max: Duration,
-    /// Largest answer taken, in bytes.
+    /// Maximum response size, in bytes.
     pub max_frame: usize,
-    /// `security.protocol`, and what belongs to it.
+    /// `security.protocol` and its TLS and SASL configs.
     pub security: Security,
-    /// What the profile in use forbids.
+    /// The restrictions of the active profile.
     pub guard: Guard,
     /// A broker that is reached without a socket.
     pub in_process: Option<InProcess>,
 }
 
-/// A broker of this process.
+/// A broker that runs in this process.
 #[derive(Clone)]
 pub struct InProcess {
-    /// `host:port` as the cluster knows it.
+    /// The broker's advertised `host:port`.
     pub address: String,
-    /// Opens a stream to it.
+    /// Opens a stream to the broker.
     pub connect: Arc<dyn Fn() -> DuplexStream + Send + Sync>,
-    /// How it opens streams to other brokers, where it speaks for this client there.
+    /// Opens streams to other brokers, if the broker connects to them on behalf of this client.
     pub reach: Option<Reach>,
 }
 
-/// Opens a stream to the broker at an address.
+/// A function that opens a stream to the broker at an address.
 pub type Reach = Arc<dyn Fn(String) -> Work<'static, Result<DuplexStream>> + Send + Sync>;
 
 impl std::fmt::Debug for InProcess {
@@ -84,7 +85,7 @@ impl std::fmt::Debug for InProcess {
 }
 
 impl ClientConfig {
-    /// The defaults of the Java admin client, for a bootstrap list.
+    /// Creates a config with the Java admin client's defaults.
     pub fn new(bootstrap: Vec<String>) -> ClientConfig {
         ClientConfig {
             bootstrap,
@@ -103,21 +104,21 @@ impl ClientConfig {
         }
     }
 
-    /// A client of a broker in this process, and of whatever cluster that belongs to.
+    /// Creates a config for a broker in this process and the cluster that it belongs to.
     pub fn in_process(own: InProcess) -> ClientConfig {
         ClientConfig { in_process: Some(own.clone()), ..ClientConfig::new(vec![own.address]) }
     }
 
-    /// Takes a comma-separated bootstrap list and Java client properties.
+    /// Creates a config from a comma-separated bootstrap list and Java client properties.
     ///
     /// # Errors
-    /// [`ClientError::Config`] for an address without port or a value that is not of its type,
-    /// [`ClientError::Security`] for stores and logins that cannot be used.
+    /// [`ClientError::Config`] for an address without a port or an invalid value. [`ClientError::Security`] for an
+    /// unusable keystore, truststore or SASL config.
     pub fn from_properties(bootstrap: Option<&str>, properties: &Properties) -> Result<ClientConfig> {
         let properties = &effective(properties)?;
         let list = bootstrap
             .or_else(|| properties.get("bootstrap.servers"))
-            .ok_or_else(|| ClientError::Config("no bootstrap server is given".into()))?;
+            .ok_or_else(|| ClientError::Config("no bootstrap server is specified".into()))?;
         let mut config = ClientConfig::new(parse_bootstrap(list)?).impatient();
         config.security = Security::from_properties(properties)?;
         config.guard = Guard::from_properties(properties)?;
@@ -137,19 +138,21 @@ impl ClientConfig {
         Ok(config)
     }
 
-    /// For who has a person waiting: silent brokers are found out, and not waited for.
+    /// Enables detection of unresponsive brokers, so that interactive commands do not wait for them.
     #[must_use]
     pub fn impatient(self) -> ClientConfig {
         ClientConfig { patience: Some(PATIENCE), ..self }
     }
 
-    /// For who carries records, as Java's producers and consumers do: a broker that stands still for a while is waited for.
+    /// Disables detection of unresponsive brokers. The client then waits for a stalled broker, as Java's producers and
+    /// consumers do.
     #[must_use]
     pub fn patient(self) -> ClientConfig {
         ClientConfig { patience: None, ..self }
     }
 
-    /// As [`ClientConfig::set_timeout`], for a person who asked for this time: brokers may take longer, too.
+    /// Like [`ClientConfig::set_timeout`], for a timeout that the user chose. Also gives brokers longer before they
+    /// count as unresponsive.
     pub fn wait_for(&mut self, timeout: Duration) {
         self.set_timeout(timeout);
         self.patience = Some((timeout / 4).clamp(PATIENCE, LONGEST_PATIENCE).min(timeout));
@@ -161,7 +164,7 @@ impl ClientConfig {
         if was_raised { self.api_timeout } else { self.api_timeout.min(DEFAULT_ELECTION_TIMEOUT) }
     }
 
-    /// Bounds every wait by one budget for the whole operation.
+    /// Limits every timeout to one budget for the whole operation.
     pub fn set_timeout(&mut self, timeout: Duration) {
         self.api_timeout = timeout;
         self.request_timeout = self.request_timeout.min(timeout);
@@ -169,7 +172,7 @@ impl ClientConfig {
     }
 }
 
-/// Splits `host:port,host:port`; IPv6 addresses stand in brackets, and a listener name before `://` is dropped.
+/// Parses `host:port,host:port`. IPv6 addresses are in brackets, and a listener name before `://` is ignored.
 ///
 /// # Errors
 /// [`ClientError::Config`] for an entry without a port.
@@ -180,11 +183,11 @@ pub fn parse_bootstrap(list: &str) -> Result<Vec<String>> {
         let port = address.rsplit_once(':').filter(|(host, _)| !host.is_empty()).map(|(_, port)| port.parse::<u16>());
         match port {
             Some(Ok(port)) if port > 0 => addresses.push(address.to_owned()),
-            _ => return Err(ClientError::Config(format!("bootstrap server `{entry}` is not HOST:PORT"))),
+            _ => return Err(ClientError::Config(format!("invalid bootstrap server `{entry}`: expected HOST:PORT"))),
         }
     }
     if addresses.is_empty() {
-        return Err(ClientError::Config("no bootstrap server is given".into()));
+        return Err(ClientError::Config("no bootstrap server is specified".into()));
     }
     Ok(addresses)
 }
@@ -194,7 +197,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn bootstrap_lists_need_a_port_each() {
+    fn bootstrap_servers_require_a_port() {
         let list = parse_bootstrap("a:9092, PLAINTEXT://b:9093,[::1]:9094").unwrap();
         assert_eq!(list, ["a:9092", "b:9093", "[::1]:9094"]);
         for bad in ["localhost", "a:9092,b", ":9092", "a:0", ""] {
@@ -203,7 +206,7 @@ mod tests {
     }
 
     #[test]
-    fn java_names_set_the_client_and_unknown_protocols_are_refused() {
+    fn reads_java_config_names_and_rejects_unknown_protocols() {
         let mut properties = Properties::default();
         properties.set("client.id", "ops");
         properties.set("request.timeout.ms", "1500");

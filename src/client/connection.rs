@@ -1,4 +1,4 @@
-//! One connection to one broker: version negotiation, many requests in flight, answers in order.
+//! A connection to one broker, with version negotiation and pipelined requests.
 
 mod frames;
 mod versions;
@@ -33,17 +33,17 @@ struct Pending {
     reply: oneshot::Sender<Bytes>,
 }
 
-/// Bytes for the wire, and who wants to know that they are on it.
+/// An encoded request, and an optional notification for when it is written.
 struct Frame {
     bytes: Bytes,
     written: Option<oneshot::Sender<()>>,
 }
 
-/// What a request is over with.
+/// The event that completes a request.
 enum Reply {
-    /// The broker's answer.
+    /// The broker's response.
     Frame(oneshot::Sender<Bytes>),
-    /// That it was written: there is no answer.
+    /// The write to the socket, for a request that has no response.
     Written(oneshot::Sender<()>),
 }
 
@@ -51,7 +51,7 @@ struct Queue {
     frames: mpsc::UnboundedSender<Frame>,
     pending: VecDeque<Pending>,
     closed: Option<String>,
-    /// When TLS, or the lack of it, is why the connection ended.
+    /// Set if the connection closed because of a TLS error or a TLS mismatch.
     tls: Option<TlsFailure>,
 }
 
@@ -62,11 +62,11 @@ struct Shared {
     client_id: String,
     request_timeout: Duration,
     guard: Guard,
-    /// When the broker wants to know anew who we are (KIP-368).
+    /// The time at which the client must re-authenticate (KIP-368).
     expires: OnceLock<Instant>,
-    /// How to look into an answer that stays away; `None` for who waits without looking.
+    /// The config for probing the broker when a response is late. `None` disables probing.
     watch: Option<Box<ClientConfig>>,
-    /// Since when the broker had answered nobody, when it was given up.
+    /// The time at which the broker stopped responding, set when the connection is abandoned.
     silent: OnceLock<Instant>,
 }
 
@@ -88,12 +88,12 @@ impl Shared {
     }
 }
 
-/// Connects to the first address behind a name that takes it, or says why there is none.
+/// Connects to the first resolved address that accepts the connection, or returns the reason for the failure.
 async fn connect(address: &str, resolve: Duration, step: Duration) -> Result<TcpStream, String> {
-    let late = |what: &str, time| format!("no {what} within {}", humantime::format_duration(time));
+    let late = |what: &str, time| format!("{what} timed out after {}", humantime::format_duration(time));
     let found = tokio::time::timeout(resolve, tokio::net::lookup_host(address)).await;
-    let found = found.map_err(|_| late("address for the name", resolve))?.map_err(|e| plain_io(&e))?;
-    let mut why = "the name has no address".to_owned();
+    let found = found.map_err(|_| late("DNS lookup", resolve))?.map_err(|e| plain_io(&e))?;
+    let mut why = "the host name resolves to no address".to_owned();
     for at in found {
         match tokio::time::timeout(step, TcpStream::connect(at)).await {
             Ok(Ok(stream)) => return Ok(stream),
@@ -104,13 +104,13 @@ async fn connect(address: &str, resolve: Duration, step: Duration) -> Result<Tcp
     Err(why)
 }
 
-/// The way to a broker.
+/// The transport to a broker.
 enum Stream {
     Tcp(TcpStream),
     InProcess(DuplexStream),
 }
 
-/// Ends the reading task with the last handle.
+/// Aborts the reader task when the last handle is dropped.
 struct ReaderTask(tokio::task::AbortHandle);
 
 impl Drop for ReaderTask {
@@ -119,7 +119,7 @@ impl Drop for ReaderTask {
     }
 }
 
-/// A handle on a connection; clones share it. It closes with the last clone.
+/// A handle to a connection. Clones share the connection, which closes when the last clone is dropped.
 #[derive(Clone)]
 pub struct Connection {
     shared: Arc<Shared>,
@@ -134,16 +134,16 @@ impl std::fmt::Debug for Connection {
 }
 
 impl Connection {
-    /// Connects to `host:port` and asks which versions the broker speaks.
+    /// Connects to `host:port` and negotiates API versions.
     ///
     /// # Errors
-    /// [`ClientError::Unreachable`] when no connection comes about, and what [`Connection::send`] gives.
+    /// [`ClientError::Unreachable`] if the connection fails, or any error of [`Connection::send`].
     pub fn open<'a>(address: &'a str, config: &'a ClientConfig) -> Work<'a, Result<Connection>> {
         Box::pin(Connection::establish(address, config))
     }
 
     async fn establish(address: &str, config: &ClientConfig) -> Result<Connection> {
-        // Each step has this time. Names are another matter: a resolver may have to ask a second server.
+        // The timeout of each step except DNS resolution, where the resolver may have to try a second server.
         let step = config.patience.map_or(config.connect_timeout, |patience| patience.min(config.connect_timeout));
         let own = config.in_process.as_ref().filter(|own| own.address == address);
         let reach = config.in_process.as_ref().and_then(|own| own.reach.as_ref());
@@ -189,7 +189,7 @@ impl Connection {
                     Ok(Err(failure)) => Err(failure),
                     Err(_) => {
                         let time = humantime::format_duration(step);
-                        Err(TlsFailure::Other(format!("no answer within {time}")))
+                        Err(TlsFailure::Other(format!("no response within {time}")))
                     }
                 };
                 let stream = failure.map_err(|failure| ClientError::Tls { broker: address.to_owned(), failure })?;
@@ -204,13 +204,13 @@ impl Connection {
             && let Some(sasl) = &config.security.sasl
             && let Some(lifetime) = sasl.authenticate_within(&connection, config.api_timeout).await?
         {
-            // A little early, so that no request meets a broker that has just stopped to believe us.
+            // Expire a little early, so that no request arrives just after the broker has expired the session.
             let _ = connection.shared.expires.set(Instant::now() + lifetime * 9 / 10);
         }
         Ok(connection)
     }
 
-    /// An error of the first request, told as what it is when TLS or its absence is behind it.
+    /// Replaces an error of the first request with the TLS failure that caused it, if there is one.
     fn with_reason(&self, error: ClientError) -> ClientError {
         match self.shared.queue.lock().tls.take() {
             Some(failure) => ClientError::Tls { broker: self.address().to_owned(), failure },
@@ -218,7 +218,8 @@ impl Connection {
         }
     }
 
-    /// Asks with our newest version; a broker that lacks it answers in version 0 and names its own range (KIP-511).
+    /// Sends ApiVersions in the client's latest version. A broker that does not support it responds in version 0 with
+    /// its own range (KIP-511).
     async fn negotiate(&self, within: Duration) -> Result<ApiVersionsResponse> {
         let within = if self.shared.watch.is_some() { within } else { self.shared.request_timeout };
         let request = ApiVersionsRequest {
@@ -234,11 +235,11 @@ impl Connection {
             match answer {
                 Ok(response) if response.error_code == 0 => return Ok(response),
                 Ok(response) if response.error_code != unsupported => {
-                    let subject = format!("{} refused ApiVersions", self.address());
+                    let subject = format!("{} rejected ApiVersions", self.address());
                     return Err(ClientError::refused(subject, ErrorCode::from_code(response.error_code), None));
                 }
                 _ if version == 0 => {
-                    let subject = format!("{} refused ApiVersions", self.address());
+                    let subject = format!("{} rejected ApiVersions", self.address());
                     return Err(ClientError::refused(subject, ErrorCode::UnsupportedVersion, None));
                 }
                 _ => {
@@ -251,31 +252,31 @@ impl Connection {
         }
     }
 
-    /// `host:port` as it was connected to.
+    /// Returns the `host:port` that was connected to.
     pub fn address(&self) -> &str {
         &self.shared.address
     }
 
-    /// What the broker speaks.
+    /// Returns the API versions that the broker supports.
     pub fn versions(&self) -> &BrokerVersions {
         &self.versions
     }
 
-    /// Whether the connection has ended, or is to be followed by a new one.
+    /// Returns whether the connection is closed or its SASL session is about to expire.
     pub fn is_closed(&self) -> bool {
         let is_expired = self.shared.expires.get().is_some_and(|end| Instant::now() >= *end);
         is_expired || self.shared.queue.lock().closed.is_some()
     }
 
-    /// Whether an answer is on its way that nobody waits for any more: others would queue behind it.
+    /// Returns whether an abandoned request is still in flight. New requests would queue behind it.
     pub(super) fn is_held_up(&self) -> bool {
         self.shared.queue.lock().pending.iter().any(|pending| pending.reply.is_closed())
     }
 
-    /// The version in which this connection sends `R`.
+    /// Returns the version in which this connection sends `R`.
     ///
     /// # Errors
-    /// [`ClientError::Unsupported`] when the two sides have none in common.
+    /// [`ClientError::Unsupported`] if the client and the broker have no version in common.
     pub fn version_of<R: Request>(&self) -> Result<i16> {
         self.versions.pick::<R>(newest_by_name(R::KEY)).ok_or_else(|| self.unsupported(R::KEY, &R::VERSIONS))
     }
@@ -284,36 +285,38 @@ impl Connection {
     fn unsupported(&self, api: ApiKey, ours: &RangeInclusive<i16>) -> ClientError {
         let span = |versions: &RangeInclusive<i16>| format!("{} to {}", versions.start(), versions.end());
         let detail = match self.versions.ranges.get(&api.code()) {
-            Some(theirs) => format!("it speaks versions {}, this client {}", span(theirs), span(ours)),
+            Some(theirs) => {
+                format!("the broker supports versions {}, and this client supports {}", span(theirs), span(ours))
+            }
             None => ClientError::REQUEST_UNKNOWN.into(),
         };
         ClientError::Unsupported { broker: self.address().to_owned(), api, detail }
     }
 
-    /// Sends a request in the newest common version and waits for the answer.
+    /// Sends a request in the latest common version and waits for the response.
     ///
     /// # Errors
-    /// [`ClientError`]; the answer's own error codes are left to the caller.
+    /// [`ClientError`] if the request fails. Error codes in the response are left to the caller.
     pub async fn send<R: Request>(&self, request: &R) -> Result<R::Response> {
         self.ask(request, self.version_of::<R>()?, self.shared.request_timeout).await
     }
 
-    /// As [`Connection::send`], with another limit than the request timeout: for requests that wait at the broker.
+    /// Like [`Connection::send`], with a custom timeout for requests that the broker may delay.
     pub async fn send_within<R: Request>(&self, request: &R, timeout: Duration) -> Result<R::Response> {
         self.send_in(request, self.version_of::<R>()?, timeout).await
     }
 
-    /// Sends in a given version.
+    /// Sends a request in the given version.
     pub async fn send_in<R: Request>(&self, request: &R, version: i16, timeout: Duration) -> Result<R::Response> {
         let frame = self.exchange(request, version, timeout)?.await?;
         self.decode::<R>(frame, version)
     }
 
-    /// Sends a request that the broker does not answer, Produce with acks=0, and waits until it is on its way: that is
-    /// all that keeps a sender from filling its memory, or from ending before it has sent anything.
+    /// Sends a request that has no response (Produce with acks=0) and waits until it is written. This wait is the only
+    /// thing that keeps a sender from filling its memory or exiting before it has sent anything.
     ///
     /// # Errors
-    /// [`ClientError`] when the connection has ended.
+    /// [`ClientError`] if the connection is closed.
     pub async fn send_unanswered<R: Request>(&self, request: &R) -> Result<()> {
         let version = self.version_of::<R>()?;
         let (told, written) = oneshot::channel();
@@ -321,19 +324,19 @@ impl Connection {
         written.await.map_err(|_| self.disconnected(R::KEY.name()))
     }
 
-    /// How to look into an answer that stays away, and when.
+    /// Returns the config for probing the broker when a response is late, and the delay before the probe.
     pub(super) fn watch(&self) -> Option<(&ClientConfig, Duration)> {
         let config = self.shared.watch.as_deref()?;
         Some((config, config.patience?))
     }
 
-    /// Ends the connection of a broker that has answered nobody since `since`.
+    /// Closes the connection to a broker that has been unresponsive since `since`.
     pub(super) fn give_up(&self, since: Instant) {
         let _ = self.shared.silent.set(since);
-        self.shared.close("no answer came");
+        self.shared.close("the broker stopped responding");
     }
 
-    /// Since when the broker had been silent when it was given up.
+    /// Returns when the broker stopped responding, if the connection was abandoned.
     pub(super) fn silent_since(&self) -> Option<Instant> {
         self.shared.silent.get().copied()
     }
@@ -350,25 +353,25 @@ impl Connection {
     }
 
     fn disconnected(&self, during: &'static str) -> ClientError {
-        let reason = self.shared.queue.lock().closed.clone().unwrap_or_else(|| "the connection ended".into());
+        let reason = self.shared.queue.lock().closed.clone().unwrap_or_else(|| "connection closed".into());
         ClientError::Disconnected { broker: self.address().to_owned(), during, reason }
     }
 
-    /// Sends a body under an API key that is not Kafka's, and gives the body of the answer: for brokers of this kind
-    /// among themselves.
+    /// Sends a body under a non-Kafka API key and returns the response body. This is for traffic between logbus
+    /// brokers.
     ///
     /// # Errors
-    /// [`ClientError`] when no answer came within `timeout`; the connection is closed then.
+    /// [`ClientError`] if no response arrives within `timeout`, which also closes the connection.
     pub async fn exchange_raw(&self, api_key: i16, version: i16, body: &[u8], timeout: Duration) -> Result<Bytes> {
         let (reply, answer) = oneshot::channel();
         let write = |out: &mut Vec<u8>| out.extend_from_slice(body);
-        self.enqueue_frame(api_key, "a voter's message", version, &write, Reply::Frame(reply))?;
-        let frame = self.answer_within("a voter's message", answer, timeout).await?;
-        // The correlation id was looked at when the frame came.
+        self.enqueue_frame(api_key, "a quorum request", version, &write, Reply::Frame(reply))?;
+        let frame = self.answer_within("a quorum request", answer, timeout).await?;
+        // The correlation id was checked when the frame arrived.
         Ok(frame.slice(4.min(frame.len())..))
     }
 
-    /// Queues a request, and gives the wait for its answer.
+    /// Queues a request and returns a future for its response.
     pub(super) fn exchange<R: Request>(
         &self,
         request: &R,
@@ -380,7 +383,7 @@ impl Connection {
         Ok(self.answer_within(R::KEY.name(), answer, timeout))
     }
 
-    /// Boxed, so that it is compiled once and not into every kind of request.
+    /// Waits for a response. The future is boxed so that it is compiled once, not once per request type.
     fn answer_within(
         &self,
         what: &'static str,
@@ -392,8 +395,8 @@ impl Connection {
                 Ok(Ok(frame)) => Ok(frame),
                 Ok(Err(_)) => Err(self.disconnected(what)),
                 Err(_) => {
-                    // Whatever comes later would be answered to nobody; a broker this late is treated as gone.
-                    self.shared.close("an answer was late");
+                    // Nothing waits for a late response any more, and a broker this slow is treated as down.
+                    self.shared.close("a request timed out");
                     Err(ClientError::TimedOut { what, broker: self.address().to_owned(), after: timeout })
                 }
             }
@@ -426,7 +429,7 @@ impl Connection {
         write(&mut body);
         let length = (body.len() - 4) as u32;
         body[..4].copy_from_slice(&length.to_be_bytes());
-        // Under one lock, so that answers are awaited in the order in which the requests are written.
+        // Do both under one lock, so that responses are awaited in the order in which the requests are written.
         let mut queue = self.shared.queue.lock();
         if queue.closed.is_some() {
             drop(queue);
@@ -455,13 +458,13 @@ impl Carrier for Connection {
     }
 }
 
-/// The operating system's words without its error number.
+/// Returns the OS error message without its error number.
 fn plain_io(error: &std::io::Error) -> String {
     match error.kind() {
         std::io::ErrorKind::ConnectionRefused => "connection refused".into(),
         std::io::ErrorKind::ConnectionReset => "connection reset".into(),
         std::io::ErrorKind::UnexpectedEof => "end of stream".into(),
-        // Words of our own, or of TLS.
+        // A custom error from this crate or from TLS.
         _ if error.get_ref().is_some() => error.to_string(),
         _ => {
             let text = error.to_string();
@@ -470,5 +473,5 @@ fn plain_io(error: &std::io::Error) -> String {
     }
 }
 
-/// How long a listener that broke off may take to show what it speaks.
+/// Timeout for probing the protocol of a listener that closed the connection.
 const PROBE: Duration = Duration::from_secs(2);

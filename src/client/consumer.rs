@@ -1,7 +1,7 @@
-//! Reading records: from partitions that are named, or as a member of a group.
+//! A consumer, with manual assignment or as a member of a group.
 //!
-//! One fetch a leader is always under way while the records of the last one are looked at. Positions move by the
-//! headers of the batches; records are decompressed when they are visited.
+//! One fetch per leader stays in flight while the caller processes the previous one. Positions advance by batch
+//! headers, and records are decompressed only when they are visited.
 
 mod config;
 mod fetches;
@@ -30,16 +30,16 @@ use logbus_model::ErrorCode;
 use logbus_wire::batch::Record;
 use logbus_wire::messages::fetch::FetchResponse;
 
-/// A change of a member's share (`ConsumerRebalanceListener`).
+/// A change to a member's assignment (`ConsumerRebalanceListener`).
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Rebalance {
-    /// These are not its own any more.
+    /// Partitions that were revoked from the member.
     Revoked(Vec<At>),
-    /// These are.
+    /// Partitions that were assigned to the member.
     Assigned(Vec<At>),
 }
 
-/// Whether a code says that the group has moved on without this member.
+/// Returns whether an error code means that the member missed a rebalance.
 const fn is_rebalance(code: ErrorCode) -> bool {
     matches!(
         code,
@@ -51,16 +51,16 @@ const fn is_rebalance(code: ErrorCode) -> bool {
     )
 }
 
-/// Records of one partition as they came over the wire.
+/// The fetched records of one partition, still in wire format.
 #[derive(Clone, Debug)]
 pub struct PartitionRecords {
     /// The topic.
     pub topic: String,
     /// The partition.
     pub partition: i32,
-    /// The high watermark, or the last stable offset when reading committed.
+    /// The high watermark, or the last stable offset with `read_committed`.
     pub end: i64,
-    /// Bytes on the wire.
+    /// Size on the wire, in bytes.
     pub bytes: usize,
     from: i64,
     raw: Bytes,
@@ -68,8 +68,8 @@ pub struct PartitionRecords {
 }
 
 impl PartitionRecords {
-    /// Calls `visit` for each record that an application may see, up to and with the one for which it returns `false`;
-    /// gives the offset to go on from.
+    /// Calls `visit` for each record that is visible to applications, until it returns `false`. Returns the offset
+    /// after the last record visited.
     ///
     /// # Errors
     /// [`ClientError::Records`] for a corrupt batch.
@@ -78,18 +78,18 @@ impl PartitionRecords {
         for_each_record(&name, &self.raw, self.from, &self.aborted, visit)
     }
 
-    /// The offset that the first of these records was asked for at.
+    /// Returns the fetch offset of these records.
     pub const fn start(&self) -> i64 {
         self.from
     }
 
-    /// The batches as they are, for who does not look inside.
+    /// Returns the raw batches, for callers that do not decode them.
     pub fn raw(&self) -> &Bytes {
         &self.raw
     }
 }
 
-/// A membership, by the protocol of its group.
+/// A group member, by group protocol.
 #[derive(Debug)]
 enum Member {
     Classic(GroupMember),
@@ -98,7 +98,7 @@ enum Member {
 
 type Fetched = (i32, BTreeMap<At, i64>, Result<FetchResponse>);
 
-/// A reader of records.
+/// A Kafka consumer.
 #[derive(Debug)]
 pub struct Consumer {
     cluster: Cluster,
@@ -112,29 +112,29 @@ pub struct Consumer {
     dirty: bool,
     stale: bool,
     pause_until: Option<Instant>,
-    /// Why reading cannot go on, to be told once the records that came with it were given out.
+    /// An error to return after the records that were fetched with it have been delivered.
     failed: Option<ClientError>,
-    /// When to ask again for the beginning of partitions that had no leader.
+    /// The time at which to retry the start offset lookup for partitions that had no leader.
     next_look: Option<Instant>,
     joining: Duration,
     rebalances: Vec<Rebalance>,
 }
 
 impl Consumer {
-    /// A reader of named partitions, each from its own place.
+    /// Creates a consumer with a manual assignment and a start position for each partition.
     ///
     /// # Errors
-    /// [`ClientError`] when a partition is not there or an offset cannot be looked up.
+    /// [`ClientError`] if a partition does not exist or an offset lookup fails.
     pub async fn assign(cluster: Cluster, config: ConsumerConfig, at: Vec<(At, StartAt)>) -> Result<Consumer> {
         let mut consumer = Consumer::empty(cluster, config);
         consumer.positions = consumer.resolve(at).await?;
         Ok(consumer)
     }
 
-    /// A member of the group in the settings, for these topics.
+    /// Creates a consumer that subscribes to these topics as a member of the configured group.
     ///
     /// # Errors
-    /// [`ClientError::Config`] when the settings name no group.
+    /// [`ClientError::Config`] if `group.id` is not set.
     pub fn subscribe(cluster: Cluster, config: ConsumerConfig, topics: Vec<String>) -> Result<Consumer> {
         let group = config.group.clone().ok_or_else(|| ClientError::Config("group.id is not set".into()))?;
         let timing = Timing {
@@ -177,23 +177,24 @@ impl Consumer {
         }
     }
 
-    /// The time that went into joining the group, over all rebalances.
+    /// Returns the total time spent in rebalances.
     pub const fn rebalance_time(&self) -> Duration {
         self.joining
     }
 
-    /// Takes what came and went since the last call, in order; kept only if the settings ask for it.
+    /// Takes the assignment changes since the last call, in order. They are recorded only if `report_rebalances` is
+    /// set.
     pub fn take_rebalances(&mut self) -> Vec<Rebalance> {
         std::mem::take(&mut self.rebalances)
     }
 
-    /// The partitions it reads, with the offset of the next record to be given out; -1 where nobody could say yet at
-    /// which offset it begins.
+    /// Returns the assigned partitions, each with the offset of the next record to deliver, or -1 if the start offset
+    /// is not known yet.
     pub fn positions(&self) -> impl Iterator<Item = (&At, i64)> {
         self.positions.iter().map(|(at, p)| (at, p.consumed))
     }
 
-    /// Says that a partition was read only up to `next`, when not all that `poll` gave was used.
+    /// Records that a partition was consumed only up to `next`, for a caller that did not use all that `poll` returned.
     pub fn used_until(&mut self, topic: &str, partition: i32, next: i64) {
         if let Some(position) = self.positions.get_mut(&(topic.to_owned(), partition)) {
             position.consumed = next;
@@ -205,8 +206,8 @@ impl Consumer {
         self.positions.remove(&(topic.to_owned(), partition));
     }
 
-    /// Waits up to `timeout` for records. An empty answer means that none came in time, or that the group cannot be
-    /// reached for now. Members have to call it more often than the session timeout.
+    /// Waits up to `timeout` for records. The result is empty if none arrived in time or the group is temporarily
+    /// unreachable. Group members must poll more often than the session timeout.
     pub async fn poll(&mut self, timeout: Duration) -> Result<Vec<PartitionRecords>> {
         if let Some(error) = self.failed.take() {
             return Err(error);
@@ -231,8 +232,8 @@ impl Consumer {
             if let Some(Ok(fetched)) = done {
                 let records = self.take_answer(fetched).await?;
                 if !records.is_empty() {
-                    // The next fetch is under way while the caller looks at these. They count as read, so no error may take
-                    // their place: the next poll meets it again.
+                    // Prefetch while the caller processes these records. They already count as consumed, so an error
+                    // must not replace them. The next poll hits the error again.
                     let _ = self.send_fetches().await;
                     return Ok(records);
                 }
@@ -243,7 +244,7 @@ impl Consumer {
         }
     }
 
-    /// Does what is due in the group, and asks for records unless a rebalance is to be told first.
+    /// Does any due group maintenance, then sends fetches unless a rebalance must be reported first.
     async fn keep_fetching(&mut self) -> Result<()> {
         self.keep_membership().await?;
         if self.rebalances.is_empty() {
@@ -276,7 +277,7 @@ impl Consumer {
             member.heartbeat().await?;
         }
         if member.must_join {
-            // What was read belongs to this member until it joins again.
+            // The member owns its partitions until it rejoins, so it can still commit.
             if self.config.auto_commit.is_some() && self.dirty {
                 let _ = self.commit().await;
             }
@@ -303,7 +304,7 @@ impl Consumer {
         Ok(())
     }
 
-    /// Forgets what is under way: it may be of partitions that go.
+    /// Cancels in-flight fetches, which may be for partitions that are being revoked.
     fn stop_fetches(&mut self) {
         self.fetches.abort_all();
         self.fetches = JoinSet::new();
@@ -322,7 +323,7 @@ impl Consumer {
                 .push(Rebalance::Assigned(share.iter().cloned().collect::<BTreeSet<At>>().into_iter().collect()));
         }
         let begun = self.begin(&group, &share).await;
-        // Without positions it would hold its share and read nothing.
+        // Without positions, the member would keep its assignment and consume nothing.
         if let (Err(_), Some(Member::Classic(member))) = (&begun, &mut self.member) {
             member.must_join = true;
         }
@@ -332,15 +333,16 @@ impl Consumer {
         Ok(())
     }
 
-    /// Commits the positions of the group's partitions.
+    /// Commits the positions of the assigned partitions.
     ///
     /// # Errors
-    /// [`ClientError`] when the coordinator refuses. A rebalance under way is not an error: the next poll joins it.
+    /// [`ClientError`] if the coordinator rejects the commit. A rebalance in progress is not an error: the next poll
+    /// rejoins.
     pub async fn commit(&mut self) -> Result<()> {
         let known = self.positions.iter().filter(|(_, position)| position.start.is_none());
         let here = known.map(|(at, position)| (at.clone(), position.consumed)).collect::<Vec<_>>();
         match self.commit_at(&here).await {
-            // The next poll joins the group again.
+            // The next poll rejoins the group.
             Err(e) if e.code().is_some_and(is_rebalance) => Ok(()),
             Ok(()) => {
                 self.dirty = false;
@@ -350,10 +352,10 @@ impl Consumer {
         }
     }
 
-    /// Commits these offsets of the group's partitions.
+    /// Commits the given offsets for the group.
     ///
     /// # Errors
-    /// [`ClientError`] when the coordinator refuses, also because the group is rebalancing: the next poll joins it.
+    /// [`ClientError`] if the coordinator rejects the commit, including during a rebalance. The next poll then rejoins.
     pub async fn commit_at(&mut self, offsets: &[(At, i64)]) -> Result<()> {
         let Some(member) = &mut self.member else { return Ok(()) };
         if offsets.is_empty() {
@@ -384,7 +386,7 @@ impl Consumer {
             let answers = super::committed::commit(&self.cluster, group, Some(identity), &offsets).await?;
             tries -= 1;
             match member {
-                // The group has moved on, and this member is still in it: a heartbeat brings the epoch it is in.
+                // The member is still in the group, but its epoch is stale. A heartbeat returns the current epoch.
                 Member::Consumer(member)
                     if tries > 0
                         && member.has_joined()
@@ -412,10 +414,10 @@ impl Consumer {
         Ok(())
     }
 
-    /// Commits if that is on, and leaves the group.
+    /// Commits if auto commit is enabled, and leaves the group.
     ///
     /// # Errors
-    /// [`ClientError`] when the coordinator refuses.
+    /// [`ClientError`] if the coordinator returns an error.
     pub async fn close(mut self) -> Result<()> {
         let committed = if self.config.auto_commit.is_some() && self.dirty { self.commit().await } else { Ok(()) };
         match &mut self.member {

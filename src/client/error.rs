@@ -1,4 +1,4 @@
-//! What can go wrong between a client and a cluster, said so that a person knows what to do next.
+//! Client errors, with hints on what to do next.
 
 use std::time::Duration;
 
@@ -9,116 +9,116 @@ use logbus_wire::api::ApiKey;
 use logbus_wire::batch::BatchError;
 use logbus_wire::codec::DecodeError;
 
-/// The result of this room.
+/// The result type of this crate.
 pub type Result<T, E = ClientError> = std::result::Result<T, E>;
 
-/// Why a request brought no answer, or a no.
+/// The reason why a request failed or was rejected.
 #[derive(Clone, Debug, thiserror::Error)]
 pub enum ClientError {
-    /// No address of the list takes a connection.
+    /// None of the addresses accepts a connection.
     #[error("cannot reach {}", .tried.iter().map(|(address, why)| format!("{address} ({why})")).collect::<Vec<_>>().join(", "))]
     Unreachable {
-        /// Each address with the reason.
+        /// Each address, with the reason why it failed.
         tried: Vec<(String, String)>,
     },
-    /// The connection ended before the answer came.
+    /// The connection closed before the response arrived.
     #[error("{broker} closed the connection during {during}: {reason}")]
     Disconnected {
         /// The broker's address.
         broker: String,
-        /// The request that was under way.
+        /// The request that was in flight.
         during: &'static str,
-        /// What the socket said.
+        /// The socket error.
         reason: String,
     },
-    /// No answer in time.
-    #[error("no answer to {what} from {broker} within {}", humantime::format_duration(*.after))]
+    /// The request timed out.
+    #[error("no response to {what} from {broker} within {}", humantime::format_duration(*.after))]
     TimedOut {
         /// The request.
         what: &'static str,
         /// The broker's address.
         broker: String,
-        /// How long was waited.
+        /// The time waited.
         after: Duration,
     },
-    /// The broker is there, and nobody decides what it was asked for.
-    #[error("{broker} has no active controller to pass {what} on to")]
+    /// The broker is reachable, but there is no active controller to handle the request.
+    #[error("{broker} cannot forward {what}: there is no active controller")]
     NoController {
         /// The broker's address.
         broker: String,
         /// The request.
         what: &'static str,
     },
-    /// The cluster said no.
+    /// The cluster returned an error code.
     #[error("{subject}: {}", .message.as_deref().unwrap_or(.code.message()))]
     Refused {
-        /// What the refusal is about, `cannot create clicks`.
+        /// The operation that failed, such as `cannot create clicks`.
         subject: String,
-        /// The protocol's code.
+        /// The protocol error code.
         code: ErrorCode,
-        /// The broker's own words, if it sent some.
+        /// The broker's error message, if it sent one.
         message: Option<String>,
     },
-    /// The broker does not speak a version of the request that this client speaks.
+    /// The broker and this client have no version of the request in common.
     #[error("{broker} does not support {api}: {detail}")]
     Unsupported {
         /// The broker's address.
         broker: String,
         /// The request.
         api: ApiKey,
-        /// Both ranges of versions.
+        /// The version ranges of both sides.
         detail: String,
     },
-    /// The answer is not what the protocol says.
-    #[error("{broker} sent an answer to {during} that cannot be read: {source}")]
+    /// The response violates the protocol.
+    #[error("{broker} sent a malformed response to {during}: {source}")]
     Malformed {
         /// The broker's address.
         broker: String,
         /// The request.
         during: &'static str,
-        /// What is wrong with it.
+        /// The decoding error.
         source: DecodeError,
     },
-    /// Records that cannot be read or built.
+    /// A record batch cannot be read or built.
     #[error("{partition} at offset {offset}: {source}")]
     Records {
         /// `topic-partition`.
         partition: String,
         /// The batch's base offset.
         offset: i64,
-        /// What is wrong with it.
+        /// The batch error.
         source: BatchError,
     },
-    /// There is no TLS with the broker.
-    #[error("no TLS with {broker}: {failure}")]
+    /// The TLS handshake failed.
+    #[error("TLS handshake with {broker} failed: {failure}")]
     Tls {
         /// The broker's address.
         broker: String,
-        /// Why.
+        /// The cause.
         failure: TlsFailure,
     },
-    /// The broker does not take us for whom we say we are.
-    #[error("cannot authenticate at {broker} with SASL {mechanism}: {failure}")]
+    /// SASL authentication failed.
+    #[error("SASL {mechanism} authentication with {broker} failed: {failure}")]
     Sasl {
         /// The broker's address.
         broker: String,
         /// The mechanism.
         mechanism: &'static str,
-        /// Why.
+        /// The cause.
         failure: SaslFailure,
     },
-    /// The profile in use does not allow it; nothing was sent.
-    #[error("profile {profile} forbids it: {what}")]
+    /// The active profile forbids the request. Nothing was sent.
+    #[error("blocked by profile {profile}: {what}")]
     Guarded {
         /// The profile.
         profile: String,
-        /// What it forbids.
+        /// The restriction that applies.
         what: String,
     },
-    /// A client setting that cannot be used.
+    /// An invalid client config.
     #[error("{0}")]
     Config(String),
-    /// A store, a login or another setting of security that cannot be used.
+    /// An unusable keystore, truststore, SASL config or other security config.
     #[error("{0}")]
     Security(String),
 }
@@ -130,18 +130,18 @@ impl From<StoreError> for ClientError {
 }
 
 impl ClientError {
-    /// The detail of [`ClientError::Unsupported`] when the broker speaks no version of the request at all.
-    pub const REQUEST_UNKNOWN: &str = "the broker does not know the request";
-    /// What a refusal says that did not come from a broker: a record is too large for the client itself.
+    /// The detail of [`ClientError::Unsupported`] when the broker supports no version of the request.
+    pub const REQUEST_UNKNOWN: &str = "the API is unknown to the broker";
+    /// The text that marks a record as too large for the client's own limit, as opposed to a broker's.
     pub(super) const OWN_LIMIT: &str = "is larger than this client's max.request.size";
 
-    /// A refusal with what it is about.
+    /// Creates a [`ClientError::Refused`]. An empty message counts as none.
     pub fn refused(subject: impl Into<String>, code: ErrorCode, message: Option<String>) -> ClientError {
         let message = message.filter(|text| !text.is_empty());
         ClientError::Refused { subject: subject.into(), code, message }
     }
 
-    /// `Ok` for code 0, a refusal otherwise.
+    /// Returns `Ok` for error code 0, and [`ClientError::Refused`] otherwise.
     pub fn check(code: i16, message: Option<&str>, subject: impl FnOnce() -> String) -> Result<()> {
         match ErrorCode::from_code(code) {
             ErrorCode::None => Ok(()),
@@ -149,7 +149,7 @@ impl ClientError {
         }
     }
 
-    /// Whether the cluster was not reached or did not answer: exit code 3 of the tools.
+    /// Returns whether the cluster was unreachable or did not respond. The tools exit with code 3 in that case.
     pub fn is_unreachable(&self) -> bool {
         matches!(
             self,
@@ -160,24 +160,24 @@ impl ClientError {
         )
     }
 
-    /// What is wrong, where the broker's address is said beside it.
+    /// Returns the cause alone, for output that already shows the broker's address.
     pub fn reason(&self) -> String {
         match self {
             ClientError::Unreachable { tried } => {
                 tried.iter().map(|(_, why)| why.as_str()).collect::<Vec<_>>().join(", ")
             }
-            ClientError::TimedOut { after, .. } => format!("no answer for {}s", after.as_secs_f64().round().max(1.0)),
+            ClientError::TimedOut { after, .. } => format!("no response for {}s", after.as_secs_f64().round().max(1.0)),
             ClientError::Disconnected { reason, .. } => reason.clone(),
             other => other.to_string(),
         }
     }
 
-    /// Whether the same request may succeed on a new connection.
+    /// Returns whether the same request may succeed on a new connection.
     pub fn is_transport(&self) -> bool {
         matches!(self, ClientError::Disconnected { .. } | ClientError::Unreachable { .. })
     }
 
-    /// The protocol's code of a refusal.
+    /// Returns the protocol error code, if there is one.
     pub fn code(&self) -> Option<ErrorCode> {
         match self {
             ClientError::Refused { code, .. } => Some(*code),
@@ -185,66 +185,71 @@ impl ClientError {
         }
     }
 
-    /// What the operator can do about it.
+    /// Returns a hint on what the operator can do.
     pub fn hint(&self) -> Option<String> {
         Some(match self {
             ClientError::Unreachable { .. } => {
-                "is the broker up and the address right? set -b HOST:PORT or LOGBUS_BOOTSTRAP_SERVER; \
-                 `logbus broker` starts one here"
+                "check that the broker is running and the address is right: set -b HOST:PORT or \
+                 LOGBUS_BOOTSTRAP_SERVER, or start a local broker with `logbus broker`"
                     .into()
             }
             ClientError::Disconnected { reason, .. } if reason.ends_with("not a Kafka listener?") => {
-                "another program seems to listen there; is it the right port?".into()
+                "another program seems to be listening on this port; check the port number".into()
             }
             ClientError::Disconnected { .. } => {
-                "a client without SASL on a SASL listener looks like this; check the listener and the broker's log"
+                "this can happen when a client without SASL connects to a SASL listener; check the listener and the \
+                 broker's log"
                     .into()
             }
-            ClientError::TimedOut { .. } => "give it longer with --timeout, or look at the broker's load".into(),
+            ClientError::TimedOut { .. } => "increase --timeout, or check the broker's load".into(),
             ClientError::NoController { .. } => {
-                "`logbus quorum describe` shows who has a vote; more than half of them have to be up".into()
+                "a majority of the voters must be up; `logbus quorum describe` lists them".into()
             }
             ClientError::Refused { code, message, .. } => match code {
-                ErrorCode::UnknownTopicOrPartition => "`logbus topics list` shows the topics there are".into(),
-                ErrorCode::BrokerIdNotRegistered => "`logbus brokers list` shows the brokers there are".into(),
-                ErrorCode::GroupIdNotFound => "`logbus groups list` shows the groups there are".into(),
+                ErrorCode::UnknownTopicOrPartition => "`logbus topics list` shows the existing topics".into(),
+                ErrorCode::BrokerIdNotRegistered => "`logbus brokers list` shows the registered brokers".into(),
+                ErrorCode::GroupIdNotFound => "`logbus groups list` shows the existing groups".into(),
                 ErrorCode::TopicAuthorizationFailed
                 | ErrorCode::GroupAuthorizationFailed
                 | ErrorCode::ClusterAuthorizationFailed => {
-                    "this principal lacks the permission; --command-config names the credentials to use".into()
+                    "this principal is not authorized; pass other credentials with --command-config".into()
                 }
                 ErrorCode::NotEnoughReplicas | ErrorCode::NotEnoughReplicasAfterAppend => {
-                    "fewer replicas are in sync than min.insync.replicas asks; \
-                     `logbus topics describe --under-min-isr` shows which"
+                    "the ISR is smaller than min.insync.replicas; `logbus topics describe --under-min-isr` shows the \
+                     affected partitions"
                         .into()
                 }
                 // The client's own limit: nothing was sent.
                 ErrorCode::MessageTooLarge if self.to_string().contains(ClientError::OWN_LIMIT) => {
-                    "raise it, with `-X max.request.size=BYTES` for `logbus produce`; max.message.bytes of the topic must \
-                     have room for the record too"
+                    "raise the limit, with `-X max.request.size=BYTES` for `logbus produce`; the topic's \
+                     max.message.bytes must also allow the record"
                         .into()
                 }
                 ErrorCode::MessageTooLarge => {
-                    "raise max.message.bytes of the topic, or send smaller records or batches".into()
+                    "raise the topic's max.message.bytes, or send smaller records or batches".into()
                 }
                 ErrorCode::DelegationTokenRequestNotAllowed => {
-                    "log in with a password or a certificate, not with a token: --command-config names them".into()
+                    "authenticate with a password or a certificate instead of a delegation token; pass them with \
+                     --command-config"
+                        .into()
                 }
                 ErrorCode::SecurityDisabled => "set authorizer.class.name on brokers and controllers".into(),
-                // A broker that gives its own reason knows better.
+                // If the broker sent its own message, that is more accurate than this hint.
                 ErrorCode::UnsupportedVersion if message.is_none() => {
-                    "the cluster is too old for this; `logbus brokers api-versions`".into()
+                    "the cluster is too old for this operation; see `logbus brokers api-versions`".into()
                 }
                 _ => return None,
             },
-            ClientError::Unsupported { .. } => "`logbus brokers api-versions` shows what the broker speaks".into(),
+            ClientError::Unsupported { .. } => {
+                "`logbus brokers api-versions` shows the versions that the broker supports".into()
+            }
             ClientError::Guarded { profile, .. } => {
                 let show = SuggestedCommand::new("profiles show").arg(profile);
-format!("choose another profile with -C, or change this one: `{show}`")
+                format!("choose another profile with -C, or change this one: `{show}`")
             }
             ClientError::Tls { failure, .. } => failure.hint(),
             ClientError::Sasl { failure, .. } => failure.hint(),
-            ClientError::Security(_) => "check the settings in the file of --command-config".into(),
+            ClientError::Security(_) => "check the security configs in the --command-config file".into(),
             _ => return None,
         })
     }

@@ -11,7 +11,7 @@ use logbus_wire::messages::join_group::{JoinGroupRequest, JoinGroupRequestProtoc
 use logbus_wire::messages::leave_group::{LeaveGroupRequest, MemberIdentity};
 use logbus_wire::messages::sync_group::{SyncGroupRequest, SyncGroupRequestAssignment};
 
-/// The timing of a membership.
+/// The timeouts and heartbeat interval of a member.
 #[derive(Clone, Debug)]
 pub(super) struct Timing {
     pub(super) session: Duration,
@@ -56,13 +56,13 @@ impl GroupMember {
         }
     }
 
-    /// Joins until the group is stable with this member in it, and gives its partitions.
+    /// Joins the group, retrying until it is stable with this member in it. Returns the assignment.
     pub(super) async fn join(&mut self) -> Result<Vec<At>> {
         let mut backoff = Backoff::new(self.cluster.config());
         loop {
             let joined = self.join_once().await?;
             match ErrorCode::from_code(joined.error_code) {
-                // The answer may have been held for as long as a rebalance takes.
+                // The response may have been delayed for a whole rebalance, so restart the backoff.
                 ErrorCode::None => backoff = Backoff::new(self.cluster.config()),
                 ErrorCode::MemberIdRequired => {
                     self.member_id = joined.member_id;
@@ -96,7 +96,8 @@ impl GroupMember {
         ClientError::refused(format!("cannot join group {}", self.group), code, None)
     }
 
-    /// The coordinator holds the answer until all members have joined, so the wait is the rebalance timeout.
+    /// Sends JoinGroup. The coordinator delays the response until all members have joined, so this waits for the
+    /// rebalance timeout.
     async fn join_once(&self) -> Result<JoinGroupResponse> {
         let metadata = assignor::encode_subscription(&self.topics);
         let protocol = |a: Assignor| JoinGroupRequestProtocol { name: a.name().into(), metadata: metadata.clone() };
@@ -131,7 +132,7 @@ impl GroupMember {
         }
     }
 
-    /// `None` when the group moved on meanwhile.
+    /// Sends SyncGroup and returns the assignment, or `None` if another rebalance has started.
     async fn sync(&mut self, joined: JoinGroupResponse) -> Result<Option<Vec<At>>> {
         let mut request = SyncGroupRequest {
             group_id: self.group.clone(),
@@ -185,7 +186,7 @@ impl GroupMember {
         Ok(shares.into_iter().map(share).collect())
     }
 
-    /// Tells the coordinator that this member lives; notes when the group is rebalancing.
+    /// Sends a heartbeat, and marks the member to rejoin if the group is rebalancing.
     pub(super) async fn heartbeat(&mut self) -> Result<()> {
         let next = Instant::now() + self.timing.heartbeat;
         let request = HeartbeatRequest {
@@ -196,12 +197,12 @@ impl GroupMember {
         };
         let answer = self.cluster.request(Target::Group(&self.group), &request).await?;
         self.note(ErrorCode::from_code(answer.error_code))?;
-        // One that was not heard stays due.
+        // A failed heartbeat stays due.
         self.next_heartbeat = next;
         Ok(())
     }
 
-    /// Acts on an error code that speaks of the membership.
+    /// Handles an error code that affects the membership.
     pub(super) fn note(&mut self, code: ErrorCode) -> Result<()> {
         match code {
             ErrorCode::None => Ok(()),
@@ -218,7 +219,8 @@ impl GroupMember {
         }
     }
 
-    /// Leaves, so that the others need not wait for the session to end. A static member stays, to come back.
+    /// Leaves the group, so that the other members need not wait for the session timeout. A static member does not
+    /// leave, because it is expected to return.
     pub(super) async fn leave(&mut self) -> Result<()> {
         if self.member_id.is_empty() || self.instance_id.is_some() {
             return Ok(());

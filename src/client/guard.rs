@@ -1,4 +1,4 @@
-//! What a profile forbids. Every request of a client passes here, so no command has to think of it.
+//! Profile restrictions. Every client request is checked here, so individual commands do not have to.
 
 mod losing;
 
@@ -10,7 +10,7 @@ use logbus_wire::api::ApiKey;
 use logbus_wire::messages as m;
 use logbus_wire::schema::Request;
 
-/// Requests that change nothing in a cluster.
+/// Requests that do not modify the cluster.
 const READING: &[ApiKey] = &[
     ApiKey::ApiVersions,
     ApiKey::SaslHandshake,
@@ -43,7 +43,7 @@ const READING: &[ApiKey] = &[
     ApiKey::DescribeShareGroupOffsets,
 ];
 
-/// A profile's limits.
+/// The restrictions of a profile.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Guard {
     profile: String,
@@ -52,17 +52,17 @@ pub struct Guard {
 }
 
 impl Guard {
-    /// The setting that names the profile.
+    /// The config with the profile's name.
     pub const PROFILE: &'static str = "logbus.profile";
-    /// The setting that forbids every change.
+    /// The config that forbids all changes.
     pub const READ_ONLY: &'static str = "logbus.read.only";
-    /// The setting with the globs of protected names.
+    /// The config with the glob patterns of protected names.
     pub const PROTECT: &'static str = "logbus.protect";
 
-    /// Takes the limits from a profile's settings.
+    /// Reads the restrictions from a profile's properties.
     ///
     /// # Errors
-    /// [`ClientError::Config`] for a value that is not of its type.
+    /// [`ClientError::Config`] for an invalid value.
     pub fn from_properties(properties: &Properties) -> Result<Guard> {
         Ok(Guard {
             profile: properties.get(Guard::PROFILE).unwrap_or_default().to_owned(),
@@ -71,12 +71,12 @@ impl Guard {
         })
     }
 
-    /// Whether requests of this kind change nothing in a cluster.
+    /// Returns whether requests with this API key are read-only.
     pub(super) fn is_reading(key: ApiKey) -> bool {
         READING.contains(&key)
     }
 
-    /// Lets a request pass, or not.
+    /// Returns an error if the profile forbids the request.
     pub fn check<R: Request>(&self, request: &R) -> Result<()> {
         let request: &dyn Any = request;
         if self.read_only && !READING.contains(&R::KEY) && !is_trial(request) {
@@ -90,20 +90,20 @@ impl Guard {
             Some(match (loss.name, loss.by) {
                 (Some(name), None) => format!("{} {name} is protected by {glob}", loss.kind),
                 (Some(name), Some(by)) => {
-                    format!("{} {name} is protected by {glob}, and {by} can cost it records", loss.kind)
+                    format!("{} {name} is protected by {glob}, and {by} can cause data loss", loss.kind)
                 }
-                (None, by) => format!("{glob} protects topics, and {} can cost them records", by.unwrap_or("it")),
+                (None, by) => format!("{glob} protects topics, and {} can cause data loss", by.unwrap_or("it")),
             })
         });
         found.map_or(Ok(()), |what| Err(ClientError::Guarded { profile: self.profile.clone(), what }))
     }
 
-    /// As [`Guard::check`], for a connection that sends `key` past this client.
+    /// Like [`Guard::check`], for a connection that sends `key` without going through this client.
     pub fn check_key(&self, key: ApiKey) -> Result<()> {
         if self.read_only && !READING.contains(&key) { Err(self.refuse_change(key)) } else { Ok(()) }
     }
 
-    /// Whether somebody who is no member may commit for a group where it stands in a topic.
+    /// Returns an error if the profile forbids a non-member to commit a group's offsets for a topic.
     pub fn check_commit(&self, group: &str, topic: &str) -> Result<()> {
         let topic = m::offset_commit::OffsetCommitRequestTopic { name: topic.to_owned(), ..Default::default() };
         self.check(&m::offset_commit::OffsetCommitRequest {
@@ -115,7 +115,10 @@ impl Guard {
     }
 
     fn refuse_change(&self, key: ApiKey) -> ClientError {
-        ClientError::Guarded { profile: self.profile.clone(), what: format!("it is read-only, and {key} is a change") }
+        ClientError::Guarded {
+            profile: self.profile.clone(),
+            what: format!("the profile is read-only, and {key} modifies the cluster"),
+        }
     }
 
     fn protection_of(&self, name: &str) -> Option<&str> {
@@ -141,7 +144,7 @@ fn protected_globs(list: &str) -> Vec<String> {
     globs.into_iter().filter(|glob| !glob.is_empty()).map(str::to_owned).collect()
 }
 
-/// Whether a request only asks whether it would be accepted.
+/// Returns whether a request has `validate_only` set.
 fn is_trial(request: &dyn Any) -> bool {
     macro_rules! trial {
         ($($module:ident :: $request:ident),*) => {
@@ -158,7 +161,7 @@ fn is_trial(request: &dyn Any) -> bool {
     )
 }
 
-/// Whether a glob, with `*` for any characters and `?` for one, is the whole of a name.
+/// Returns whether a glob matches the whole name. `*` matches any characters, and `?` matches one.
 pub fn glob_matches(glob: &str, name: &str) -> bool {
     let (glob, name): (Vec<char>, Vec<char>) = (glob.chars().collect(), name.chars().collect());
     let (mut g, mut n, mut star) = (0, 0, None);
@@ -170,7 +173,7 @@ pub fn glob_matches(glob: &str, name: &str) -> bool {
             }
             Some(c) if *c == '?' || *c == name[n] => (g, n) = (g + 1, n + 1),
             _ => match star {
-                // The last star takes one character more.
+                // Backtrack: the last star consumes one more character.
                 Some((at, taken)) => {
                     star = Some((at, taken + 1));
                     (g, n) = (at + 1, taken + 1);
@@ -224,18 +227,21 @@ mod tests {
     }
 
     #[test]
-    fn a_read_only_profile_lets_questions_and_trials_pass() {
+    fn a_read_only_profile_allows_reads_and_validate_only_requests() {
         let guard = guard(&[(Guard::PROFILE, "prod"), (Guard::READ_ONLY, "true")]);
         assert!(guard.check(&m::metadata::MetadataRequest::default()).is_ok());
         let create = m::create_topics::CreateTopicsRequest { validate_only: true, ..Default::default() };
         assert!(guard.check(&create).is_ok());
         let refused = guard.check(&m::create_topics::CreateTopicsRequest::default()).unwrap_err();
-        assert_eq!(refused.to_string(), "profile prod forbids it: it is read-only, and CreateTopics is a change");
+        assert_eq!(
+            refused.to_string(),
+            "blocked by profile prod: the profile is read-only, and CreateTopics modifies the cluster"
+        );
         assert!(guard.check_key(ApiKey::Produce).is_err() && guard.check_key(ApiKey::Fetch).is_ok());
     }
 
     #[test]
-    fn protected_names_cannot_lose_anything() {
+    fn blocks_destructive_requests_on_protected_names() {
         let guard = guard(&[(Guard::PROFILE, "prod"), (Guard::PROTECT, "prod-*, audit")]);
         let delete = |name: &str| m::delete_topics::DeleteTopicsRequest {
             topic_names: vec!["other".to_owned(), name.to_owned()],
@@ -243,10 +249,10 @@ mod tests {
         };
         assert!(guard.check(&delete("test")).is_ok());
         let refused = guard.check(&delete("prod-orders")).unwrap_err();
-        assert_eq!(refused.to_string(), "profile prod forbids it: topic prod-orders is protected by prod-*");
+        assert_eq!(refused.to_string(), "blocked by profile prod: topic prod-orders is protected by prod-*");
         let mut commit = m::offset_commit::OffsetCommitRequest { group_id: "audit".into(), ..Default::default() };
         assert!(guard.check(&commit).is_err());
-        // A member of the group commits as it reads.
+        // A member of the group may commit as it consumes.
         commit.generation_id_or_member_epoch = 3;
         assert!(guard.check(&commit).is_ok());
         let produce = m::produce::ProduceRequest::default();
@@ -254,7 +260,7 @@ mod tests {
     }
 
     #[test]
-    fn settings_and_elections_that_can_cost_records_are_refused_as_deletion_is() {
+    fn blocks_configs_and_elections_that_can_lose_data() {
         use m::elect_leaders::{ElectLeadersRequest, TopicPartitions};
         use m::incremental_alter_configs::{AlterConfigsResource, AlterableConfig, IncrementalAlterConfigsRequest};
         let guard = guard(&[(Guard::PROFILE, "prod"), (Guard::PROTECT, "prod-*")]);
@@ -267,11 +273,11 @@ mod tests {
         let (topic, broker) = (2, 4);
         assert_eq!(
             set(topic, "prod-orders", "retention.ms", Some("1")).unwrap_err(),
-            "profile prod forbids it: topic prod-orders is protected by prod-*, and retention.ms can cost it records"
+            "blocked by profile prod: topic prod-orders is protected by prod-*, and retention.ms can cause data loss"
         );
         assert_eq!(
             set(broker, "", "log.retention.ms", Some("1")).unwrap_err(),
-            "profile prod forbids it: prod-* protects topics, and log.retention.ms can cost them records"
+            "blocked by profile prod: prod-* protects topics, and log.retention.ms can cause data loss"
         );
         for (setting, value) in [
             ("retention.bytes", Some("1")),
@@ -296,6 +302,6 @@ mod tests {
             configs: Vec::new(),
         };
         let replace = m::alter_configs::AlterConfigsRequest { resources: vec![replaced], ..Default::default() };
-        assert!(guard.check(&replace).is_err(), "what it does not name goes back to its default");
+        assert!(guard.check(&replace).is_err(), "AlterConfigs resets omitted configs to their defaults");
     }
 }

@@ -1,10 +1,10 @@
-//! The settings that Java's clients know, to tell a misspelt one from a plug-in's own.
+//! The config names of the Java clients, used to distinguish a typo from a plugin's own config.
 
 use super::{Guard, Properties};
 use logbus_config::is_provider_setting;
 use logbus_config::table::nearest_of;
 
-/// Every name of `AdminClientConfig`, `ProducerConfig` and `ConsumerConfig` of Apache Kafka 4.4.
+/// All config names in `AdminClientConfig`, `ProducerConfig` and `ConsumerConfig` of Apache Kafka 4.4.
 #[rustfmt::skip] // as long as they fit
 const NAMES: &[&str] = &[
     "acks", "allow.auto.create.topics", "auto.commit.interval.ms", "auto.offset.reset", "batch.size",
@@ -51,12 +51,12 @@ const NAMES: &[&str] = &[
     "transaction.two.phase.commit.enable", "transactional.id", "value.deserializer", "value.serializer",
 ];
 
-/// Settings of this program's own.
+/// Configs that only logbus has.
 const MORE: [&str; 3] = [Guard::PROFILE, Guard::READ_ONLY, Guard::PROTECT];
 
 impl Properties {
-    /// What the settings of a file say that was hardly meant: a line for each name that no client knows, with the known
-    /// one that is nearest, and for each value whose letters Java reads as others.
+    /// Returns warnings about likely mistakes: one for each unknown config name, with the closest known name, and one
+    /// for each value that Java would decode incorrectly.
     pub fn remarks(&self) -> Vec<String> {
         let unknown =
             self.iter().filter(|(name, _)| !NAMES.contains(name) && !MORE.contains(name) && !is_provider_setting(name));
@@ -66,14 +66,15 @@ impl Properties {
         };
         let misread = self.iter().filter(|(_, value)| is_misread(value)).map(|(name, _)| {
             format!(
-                "{name} has letters beyond ASCII in UTF-8, which are read byte by byte, as Java reads them: write them as \\uXXXX"
+                "{name} contains non-ASCII UTF-8 characters, which are read as ISO-8859-1, as in Java: write them as \
+                 \\uXXXX"
             )
         });
         unknown.map(remark).chain(misread).collect()
     }
 }
 
-/// Whether these are the bytes of UTF-8, each taken for a letter.
+/// Returns whether the value is UTF-8 that was decoded as one character per byte.
 fn is_misread(value: &str) -> bool {
     let bytes: Option<Vec<u8>> = value.chars().map(|c| u8::try_from(u32::from(c)).ok()).collect();
     !value.is_ascii() && bytes.is_some_and(|bytes| std::str::from_utf8(&bytes).is_ok())
@@ -84,7 +85,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_misspelt_setting_is_named_with_the_one_that_was_meant() {
+    fn suggests_the_closest_name_for_a_misspelled_config() {
         let properties = |text: &str| Properties::parse(text.as_bytes()).unwrap();
         assert_eq!(
             properties("securty.protocol=SASL_SSL\nclient.id=x\nlogbus.read.only=true\nmy.plugin.switch=1").remarks(),
@@ -96,10 +97,12 @@ mod tests {
     }
 
     #[test]
-    fn a_password_whose_letters_become_others_is_told_of_without_being_shown() {
+    fn warns_about_a_misdecoded_password_without_showing_it() {
         let remarks = |bytes: &[u8]| Properties::parse(bytes).unwrap().remarks();
         let told = remarks("ssl.key.password=blå".as_bytes());
-        assert!(told.len() == 1 && told[0].starts_with("ssl.key.password has letters") && !told[0].contains("bl"));
+        assert!(
+            told.len() == 1 && told[0].starts_with("ssl.key.password contains non-ASCII") && !told[0].contains("bl")
+        );
         assert!(
             remarks(b"ssl.key.password=bl\xe5").is_empty() && remarks("\u{feff}client.id=blå".as_bytes()).is_empty()
         );

@@ -1,8 +1,9 @@
-//! An async Kafka client, for the tools, the TUI and brokers among themselves. Knows the wire, not the broker.
+//! An async Kafka client for the tools, the TUI and inter-broker traffic. It depends on the wire protocol, not on the
+//! broker.
 //!
-//! [`Connection`] is one socket with many requests in flight; [`Cluster`] finds the broker that a request belongs to and
-//! tries again where trying again can help; [`Producer`], [`Consumer`] and [`ShareConsumer`] move records. Nothing here prints, and
-//! nothing spawns more than the two tasks of a connection, but for the renewal of a token and of a provider's keys.
+//! [`Connection`] is one socket with many requests in flight. [`Cluster`] routes requests to the right broker and
+//! retries them when that can help. [`Producer`], [`Consumer`] and [`ShareConsumer`] write and read records. This crate
+//! does not print. Its only background tasks are two per connection and those that refresh OAuth tokens and JWKS keys.
 
 use std::future::Future;
 use std::pin::Pin;
@@ -52,5 +53,5 @@ pub use share::{Acknowledge, Acknowledged, ShareConfig, ShareConsumer, ShareReco
 pub use silence::who_leads;
 pub use text_file::read_text;
 
-/// Work whose code is there once: what an `async fn` does is compiled again wherever it is awaited.
+/// A boxed future. Its code is compiled once, whereas an `async fn` is compiled again wherever it is awaited.
 pub type Work<'a, T> = Pin<Box<dyn Future<Output = T> + Send + 'a>>;

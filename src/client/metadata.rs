@@ -1,24 +1,24 @@
-//! A cluster as a client sees it: brokers, topics, leaders.
+//! Cluster metadata: brokers, topics and partition leaders.
 
 use std::collections::BTreeMap;
 
 use logbus_model::{ErrorCode, Uuid};
 use logbus_wire::messages::metadata::{MetadataRequest, MetadataRequestTopic, MetadataResponse};
 
-/// Which topics to ask for.
+/// The topics to request metadata for.
 #[derive(Clone, Copy, Debug)]
 pub enum Topics<'a> {
-    /// Every one.
+    /// All topics.
     All,
-    /// None: brokers and controller only.
+    /// No topics, only the brokers and the controller.
     None,
-    /// These.
+    /// The named topics.
     Named(&'a [String]),
-    /// These, which the broker may create if it is allowed to.
+    /// The named topics, which the broker may auto-create.
     NamedOrCreated(&'a [String]),
 }
 
-/// A broker and where it listens.
+/// A broker and its advertised address.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Broker {
     /// `node.id`.
@@ -32,7 +32,7 @@ pub struct Broker {
 }
 
 impl Broker {
-    /// `host:port`, with brackets around an IPv6 address.
+    /// Returns `host:port`, with brackets around an IPv6 address.
     pub fn address(&self) -> String {
         logbus_model::address(&self.host, self.port)
     }
@@ -45,43 +45,43 @@ pub struct Topic {
     pub name: String,
     /// The id; zero from brokers older than 2.8.
     pub id: Uuid,
-    /// Whether it is one of the cluster's own.
+    /// Whether the topic is internal.
     pub internal: bool,
-    /// NONE, or why the topic is not there.
+    /// NONE, or the reason why the topic is unavailable.
     pub error: ErrorCode,
-    /// By index.
+    /// The partitions, sorted by index.
     pub partitions: Vec<Partition>,
 }
 
 /// One partition.
 #[derive(Clone, Debug)]
 pub struct Partition {
-    /// Its index.
+    /// The partition index.
     pub index: i32,
     /// The leader; -1 when there is none.
     pub leader: i32,
-    /// The leader's term; -1 when the broker does not say.
+    /// The leader epoch, or -1 if the broker does not report it.
     pub leader_epoch: i32,
     /// Replicas, the preferred leader first.
     pub replicas: Vec<i32>,
-    /// Replicas in sync.
+    /// The in-sync replicas.
     pub isr: Vec<i32>,
     /// Replicas on brokers or disks that are down.
     pub offline: Vec<i32>,
-    /// NONE, LEADER_NOT_AVAILABLE and the like.
+    /// The partition's error code, such as NONE or LEADER_NOT_AVAILABLE.
     pub error: ErrorCode,
 }
 
-/// An answer to Metadata.
+/// The content of a Metadata response.
 #[derive(Clone, Debug, Default)]
 pub struct Metadata {
     /// The cluster's id.
     pub cluster_id: Option<String>,
     /// The broker to send administrative requests to; -1 if unknown.
     pub controller: i32,
-    /// By id.
+    /// The brokers, by id.
     pub brokers: BTreeMap<i32, Broker>,
-    /// Those asked for, by name.
+    /// The requested topics, by name.
     pub topics: BTreeMap<String, Topic>,
 }
 

@@ -1,4 +1,4 @@
-//! Finding offsets: the ends of a log, or the first record at or after a time.
+//! Offset lookup with ListOffsets.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 
@@ -10,22 +10,22 @@ use logbus_wire::messages::list_offsets::{
     ListOffsetsTopicResponse,
 };
 
-/// What a reader may see of transactions (`isolation.level`).
+/// The visibility of transactional records (`isolation.level`).
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Isolation {
     /// Everything up to the high watermark.
     #[default]
     ReadUncommitted = 0,
-    /// Nothing of transactions that are open or aborted.
+    /// Only records that are not in an open or aborted transaction.
     ReadCommitted = 1,
 }
 
-/// Which offset of a partition is meant (`OffsetSpec`).
+/// The offset to look up in a partition (`OffsetSpec`).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum OffsetAt {
-    /// The first record kept.
+    /// The log start offset.
     Earliest,
-    /// The end: high watermark, or last stable offset when reading committed.
+    /// The high watermark, or the last stable offset with `read_committed`.
     Latest,
     /// The record with the largest timestamp (KIP-734).
     MaxTimestamp,
@@ -33,14 +33,14 @@ pub enum OffsetAt {
     EarliestLocal,
     /// The newest record in tiered storage (KIP-1005).
     LatestTiered,
-    /// The first record that still has to go to tiered storage (KIP-1023).
+    /// The first record that is not yet uploaded to tiered storage (KIP-1023).
     EarliestPendingUpload,
     /// The first record with this timestamp or a later one.
     Time(TimestampMs),
 }
 
 impl OffsetAt {
-    /// As the wire writes it.
+    /// Returns the value of the ListOffsets timestamp field.
     pub const fn timestamp(self) -> i64 {
         match self {
             OffsetAt::Latest => -1,
@@ -53,7 +53,7 @@ impl OffsetAt {
         }
     }
 
-    /// The first version of ListOffsets that knows it.
+    /// Returns the first ListOffsets version that supports this spec.
     const fn since_version(self) -> i16 {
         match self {
             OffsetAt::Latest | OffsetAt::Earliest | OffsetAt::Time(_) => 0,
@@ -65,33 +65,33 @@ impl OffsetAt {
     }
 }
 
-/// What a partition's leader answered.
+/// The result of an offset lookup.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct FoundOffset {
     /// The offset; -1 when no record is at or after the time.
     pub offset: i64,
-    /// Timestamp of the record found; -1 for the ends.
+    /// Timestamp of the record found, or -1 for the earliest and latest offsets.
     pub timestamp: i64,
     /// Leader epoch of the record found; -1 if unknown.
     pub leader_epoch: i32,
 }
 
-/// A partition by name.
+/// A topic name and a partition index.
 pub type At = (String, i32);
 
 impl Cluster {
-    /// Asks the leaders of many partitions at once. Each partition gets its own answer or its own error, so that one
-    /// partition without leader does not take the others with it.
+    /// Looks up the offsets of many partitions, querying their leaders in parallel. Each partition has its own result,
+    /// so one leaderless partition does not fail the others.
     ///
     /// # Errors
-    /// [`super::ClientError`] when the cluster cannot be asked at all.
+    /// [`super::ClientError`] if the cluster cannot be queried at all.
     pub async fn list_offsets(
         &self,
         wanted: impl IntoIterator<Item = (At, OffsetAt)>,
         isolation: Isolation,
     ) -> Result<BTreeMap<At, Result<FoundOffset, ErrorCode>>> {
         let mut open: BTreeMap<At, OffsetAt> = wanted.into_iter().collect();
-        // Sorted once at the end: of tens of thousands, each would look for its place.
+        // Sort once at the end, which is cheaper than tens of thousands of map insertions.
         let mut found = Vec::with_capacity(open.len());
         let mut backoff = self.backoff();
         let unknown: BTreeSet<String> =
@@ -119,7 +119,8 @@ impl Cluster {
                     Err(e) => return Err(e),
                 }
             }
-            // Two more looks at the leaders settle an election; a partition that stays without one is told as such.
+            // Two metadata refreshes are enough to cover an election. A partition that still has no leader is reported
+            // as an error.
             if retry.is_empty() || attempt >= 2 || !backoff.pause().await {
                 found.extend(retry.into_iter().map(|((at, _), code)| (at, Err(code))));
                 break;
@@ -140,7 +141,7 @@ impl Cluster {
         let connection = self.connection(Target::Broker(leader)).await?;
         let version = connection.version_of::<ListOffsetsRequest>()?;
         if items.iter().any(|(_, at)| at.since_version() > version) {
-            // An older broker would take it for a time, and name the oldest record.
+            // An older broker would treat the spec as a timestamp and return the oldest record.
             let partition = |(at, _): &(At, OffsetAt)| ListOffsetsTopicResponse {
                 name: at.0.clone(),
                 partitions: vec![ListOffsetsPartitionResponse {
@@ -180,7 +181,7 @@ fn sort_answers(
     retry: &mut Vec<((At, OffsetAt), ErrorCode)>,
 ) {
     let told = || response.topics.iter().flat_map(|t| t.partitions.iter().map(|p| (t.name.as_str(), p)));
-    // Brokers answer in the order of the questions: of tens of thousands, none has to be looked for.
+    // Brokers respond in request order, which avoids a lookup for each of tens of thousands of partitions.
     let mut in_order = told().peekable();
     let mut by_name: HashMap<(&str, i32), &ListOffsetsPartitionResponse> = HashMap::new();
     for item in items {

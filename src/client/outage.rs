@@ -1,16 +1,17 @@
-//! A member of a group outlasts its coordinator: a broker restarts, or another takes over once its session has ended.
+//! Lets a group member survive the loss of its coordinator, until the broker restarts or its session expires and
+//! another takes over.
 
 use std::time::{Duration, Instant};
 
 use super::routing::is_transient;
 use super::{ClientConfig, Result};
 
-/// Since when a member cannot reach its group.
+/// Tracks how long a member has been unable to reach its group.
 #[derive(Debug)]
 pub(super) struct Outage {
-    /// How long one may last; `None` for as long as it takes, as with Java's consumers.
+    /// Maximum duration of an outage. `None` means unlimited, as in Java's consumers.
     limit: Option<Duration>,
-    /// Who never reached the group has more likely been given a wrong address, and is told at once.
+    /// Whether the group was ever reached. If not, the address is probably wrong, and the error is returned at once.
     was_heard: bool,
     since: Option<Instant>,
 }
@@ -20,7 +21,7 @@ impl Outage {
         Outage { limit: config.patience.map(|_| config.api_timeout), was_heard: false, since: None }
     }
 
-    /// Notes what became of a try that ended `now`, and gives whether to make another.
+    /// Records the result of an attempt that ended at `now`, and returns whether to retry.
     pub(super) fn goes_on(&mut self, tried: Result<()>, now: Instant) -> Result<bool> {
         let Err(error) = tried else {
             (self.was_heard, self.since) = (true, None);
@@ -43,7 +44,7 @@ mod tests {
     }
 
     #[test]
-    fn only_who_was_heard_waits_and_only_for_what_may_pass() {
+    fn retries_only_transient_errors_after_a_first_success() {
         let (mut outage, now) = (Outage::new(&ClientConfig::new(vec![])), Instant::now());
         assert!(outage.goes_on(refused(ErrorCode::CoordinatorNotAvailable), now).is_err());
         assert!(!outage.goes_on(Ok(()), now).unwrap());
@@ -54,7 +55,7 @@ mod tests {
     }
 
     #[test]
-    fn who_has_a_person_waiting_gives_each_outage_the_time_of_one_operation() {
+    fn an_interactive_client_limits_each_outage_to_the_api_timeout() {
         let config = ClientConfig::new(vec![]).impatient();
         let (mut outage, begun) = (Outage::new(&config), Instant::now());
         let at = |operations: u32| begun + config.api_timeout * operations;

@@ -1,4 +1,4 @@
-//! When the records at given offsets were written, for very many partitions, without reading them.
+//! Looks up the timestamps at given offsets in many partitions, by fetching only batch headers.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -10,26 +10,27 @@ use super::{Cluster, Target};
 use logbus_wire::batch::{BatchHeader, HEADER_LEN, TimestampType};
 use logbus_wire::messages::fetch::{FetchPartition, FetchRequest, FetchResponse, FetchTopic};
 
-/// Partitions of one request.
+/// Maximum number of partitions per request.
 const AT_ONCE: usize = 2_000;
-/// What an answer may have at most.
+/// Maximum response size.
 const MAX_BYTES: i32 = 8 << 20;
-/// The longest wait for one.
+/// Timeout for each request.
 const PATIENCE: Duration = Duration::from_secs(5);
 
-/// What the beginning of a batch tells of an offset.
+/// The information that a batch header gives about an offset.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Peeked {
-    /// When the record there was written, in milliseconds.
+    /// The record's timestamp, in milliseconds.
     Written(i64),
-    /// It is the end of a transaction, which no consumer sees; the next batch begins at this offset.
+    /// The offset is a transaction marker, which consumers do not see. The value is the offset of the next batch.
     Marker(i64),
 }
 
 impl Cluster {
-    /// The times of the records that stand at these offsets, in milliseconds, where a broker gives the beginning of a batch
-    /// that is larger than what was asked for: Apache Kafka does. A broker that sends whole batches only tells the times of
-    /// one partition in each answer. Within a batch, time is taken to pass evenly.
+    /// Returns the timestamps of the records at these offsets, in milliseconds, interpolated linearly within a batch.
+    ///
+    /// This relies on the broker returning the start of a batch that exceeds the fetch size, as Apache Kafka does. A
+    /// broker that sends only whole batches yields one partition per response.
     pub async fn peek_times(&self, wanted: &[(At, i64)]) -> BTreeMap<At, Peeked> {
         let (led, _) = self.by_leader(wanted.iter().cloned(), |((topic, partition), _)| (topic, *partition));
         let mut asked = JoinSet::new();
@@ -92,10 +93,11 @@ fn times(items: &[(At, i64)], response: &FetchResponse) -> BTreeMap<At, Peeked> 
     found
 }
 
-/// The time at an offset of a batch, or of its first record if the offset stands before it.
+/// Returns the interpolated timestamp at an offset in a batch, or that of the first record if the offset precedes the
+/// batch.
 fn time_at(header: &BatchHeader, offset: i64) -> i64 {
     if header.timestamp_type() == TimestampType::LogAppendTime {
-        // All its records came then; the time at which they were made still stands beside that.
+        // All records have the append time. The base timestamp still holds the create time.
         return header.max_timestamp.0;
     }
     let (first, last) = (header.base_timestamp.0, header.max_timestamp.0.max(header.base_timestamp.0));
@@ -112,7 +114,7 @@ mod tests {
     use logbus_wire::batch::{BatchBuilder, BuilderOptions, EndTxnMarker, RecordToWrite, end_txn_batch};
     use logbus_wire::messages::fetch::{FetchableTopicResponse, PartitionData};
 
-    /// A batch of records at offsets 40, 41 and 42, a second after each other.
+    /// Returns a batch with records at offsets 40, 41 and 42, one second apart.
     fn batch() -> Vec<u8> {
         let mut builder = BatchBuilder::new(BuilderOptions { base_offset: Offset(40), ..BuilderOptions::default() });
         for n in 0..3 {
@@ -133,7 +135,7 @@ mod tests {
     }
 
     #[test]
-    fn the_beginning_of_a_batch_tells_the_time_of_each_of_its_offsets() {
+    fn interpolates_timestamps_from_the_batch_header() {
         let cut = answer(batch()[..HEADER_LEN].to_vec(), 0);
         for (offset, time) in [(12, 10_000), (40, 10_000), (41, 11_000), (42, 12_000)] {
             let items = [(("t".to_owned(), 0), offset)];
@@ -142,7 +144,7 @@ mod tests {
     }
 
     #[test]
-    fn where_the_broker_stamps_its_time_is_that_of_the_whole_batch() {
+    fn log_append_time_applies_to_the_whole_batch() {
         let mut builder = BatchBuilder::new(BuilderOptions {
             timestamp_type: TimestampType::LogAppendTime,
             log_append_time: TimestampMs(90_000),
@@ -154,7 +156,7 @@ mod tests {
     }
 
     #[test]
-    fn the_end_of_a_transaction_is_told_from_records() {
+    fn recognizes_transaction_markers() {
         let end = EndTxnMarker { committed: true, coordinator_epoch: 0 };
         let (id, epoch) = (ProducerId(7), ProducerEpoch(0));
         let marker = end_txn_batch(id, epoch, end, TimestampMs(9), Offset(43), LeaderEpoch(0));
@@ -163,7 +165,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_too_short_refused_or_was_not_asked_for_tells_nothing() {
+    fn ignores_short_failed_and_unrequested_partitions() {
         let items = [(("t".to_owned(), 0), 40)];
         assert!(times(&items, &answer(batch()[..HEADER_LEN - 1].to_vec(), 0)).is_empty());
         assert!(times(&items, &answer(batch(), 6)).is_empty());

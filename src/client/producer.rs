@@ -1,8 +1,8 @@
-//! Sending records: partitioning, batching, idempotence, retries that keep the order, transactions.
+//! A producer, with partitioning, batching, idempotence, ordered retries and transactions.
 //!
-//! A producer is driven by whoever owns it: `send` and `flush` make progress, and `drive` waits for the next thing to
-//! do (a batch whose linger is over, an answer), so that it fits in a `select!` beside a source of records. It spawns
-//! one short task a request and needs no lock.
+//! The owner drives the producer. `send` and `flush` make progress, and `drive` waits for the next event (an expired
+//! linger or a response), so it fits in a `select!` next to a source of records. The producer spawns one short task per
+//! request and needs no lock.
 
 mod lane;
 mod request;
@@ -32,9 +32,9 @@ use logbus_wire::messages::produce::{ProduceRequest, ProduceResponse};
 pub struct ProducerRecord<'a> {
     /// The topic.
     pub topic: &'a str,
-    /// The partition; by key, or sticky, when not given.
+    /// The partition. If unset, it is chosen by key, or by the sticky partitioner.
     pub partition: Option<i32>,
-    /// Its time; now when not given.
+    /// The timestamp. Defaults to the current time.
     pub timestamp: Option<TimestampMs>,
     /// The key.
     pub key: Option<&'a [u8]>,
@@ -44,16 +44,16 @@ pub struct ProducerRecord<'a> {
     pub headers: &'a [(&'a [u8], Option<&'a [u8]>)],
 }
 
-/// What became of a batch.
+/// The delivery result of a batch.
 #[derive(Clone, Debug)]
 pub struct Delivery {
     /// The topic.
     pub topic: String,
     /// The partition.
     pub partition: i32,
-    /// Records in the batch.
+    /// Number of records in the batch.
     pub count: i32,
-    /// Offset of the first, -1 with acks=0; or why it was not taken.
+    /// The base offset (-1 with acks=0), or the error.
     pub result: Result<i64>,
 }
 
@@ -64,19 +64,19 @@ struct TopicLanes {
     sticky_bytes: usize,
 }
 
-/// What goes to one leader next: bytes so far, and a batch of each partition that has one.
+/// The next request to one leader: its size so far, and at most one batch per partition.
 type ForLeader = (usize, Vec<(String, i32, Batch)>);
 
-/// What became of a request.
+/// The outcome of a Produce request.
 struct Sent {
     leader: i32,
     batches: Vec<(String, i32, Batch)>,
-    /// Without a connection nothing left this process.
+    /// Whether a connection was established. If not, nothing was sent.
     was_connected: bool,
     answer: Result<Option<ProduceResponse>>,
 }
 
-/// A producer of records.
+/// A Kafka producer.
 #[derive(Debug)]
 pub struct Producer {
     cluster: Cluster,
@@ -97,7 +97,7 @@ pub struct Producer {
 }
 
 impl Producer {
-    /// A producer on a cluster; connects when first used.
+    /// Creates a producer that connects on first use.
     pub fn new(cluster: Cluster, config: ProducerConfig) -> Producer {
         let transaction = config.transactional_id.clone().map(Transaction::new);
         Producer {
@@ -119,28 +119,30 @@ impl Producer {
         }
     }
 
-    /// Records that were acknowledged so far (sent, with acks=0).
+    /// Returns the number of records acknowledged so far (or sent, with acks=0).
     pub const fn delivered(&self) -> u64 {
         self.delivered
     }
 
-    /// Why an earlier batch could not be delivered: nothing can be sent any more.
+    /// Returns the error of an earlier failed batch. After such an error, nothing more can be sent.
     pub const fn failure(&self) -> Option<&ClientError> {
         self.failure.as_ref()
     }
 
-    /// Takes what became of batches since the last call; kept only if the settings ask for it.
+    /// Takes the delivery results since the last call. They are recorded only if `report_deliveries` is set.
     pub fn take_deliveries(&mut self) -> Vec<Delivery> {
         std::mem::take(&mut self.deliveries)
     }
 
-    /// Looks up a topic, creating it where the cluster does so by itself, and asks for a producer id.
+    /// Gets a producer id and the topic's metadata, creating the topic if the cluster auto-creates topics.
     ///
     /// # Errors
-    /// [`ClientError`] when the topic is not there or the cluster does not answer.
+    /// [`ClientError`] if the topic does not exist or the cluster does not respond.
     pub async fn prepare(&mut self, topic: &str) -> Result<()> {
         if self.transaction.is_some() && self.identity.is_none() {
-            return Err(ClientError::Config("a producer with a transactional.id begins with init_transactions".into()));
+            return Err(ClientError::Config(
+                "a producer with a transactional.id must call init_transactions first".into(),
+            ));
         }
         if self.config.idempotent && self.identity.is_none() {
             let request = InitProducerIdRequest {
@@ -168,11 +170,11 @@ impl Producer {
         Ok(())
     }
 
-    /// Takes a record into its batch, and gives the partition it goes to. Waits while the buffer is full.
+    /// Appends a record to its batch and returns its partition. Waits while the buffer is full.
     ///
     /// # Errors
-    /// [`ClientError`] when the topic or partition is not there, or an earlier batch could not be delivered: order
-    /// would not hold for what follows.
+    /// [`ClientError`] if the topic or partition does not exist, or if an earlier batch failed, because later records
+    /// would be out of order.
     pub async fn send(&mut self, record: &ProducerRecord<'_>) -> Result<i32> {
         if let Some(failure) = &self.failure {
             return Err(failure.clone());
@@ -213,7 +215,11 @@ impl Producer {
             }
         };
         let Some(lane) = topic.lanes.get_mut(index) else {
-            let text = format!("partition {index} does not exist: {} has {count}", record.topic);
+            let text = format!(
+                "partition {index} does not exist: {} has {}",
+                record.topic,
+                logbus_model::plural(count, "partition")
+            );
             return Err(ClientError::refused("cannot produce", ErrorCode::UnknownTopicOrPartition, Some(text)));
         };
         if let Some(transaction) = &mut self.transaction {
@@ -247,14 +253,13 @@ impl Producer {
         }
     }
 
-    /// Waits for the next thing to happen and acts on it; forever, when there is nothing to wait for. May be dropped
-    /// at any time without loss.
+    /// Waits for the next event and handles it. Never returns if there is nothing to wait for. Cancel safe.
     ///
     /// # Errors
-    /// [`ClientError`] when a batch could not be delivered.
+    /// [`ClientError`] if a batch could not be delivered.
     pub async fn drive(&mut self) -> Result<()> {
         let deadline = self.next_deadline().map(|at| at.saturating_duration_since(Instant::now()));
-        // The timer rounds up to its next tick of a millisecond: what is due already must not go through it.
+        // The timer rounds up to the next millisecond, so bypass it for work that is already due.
         if deadline != Some(Duration::ZERO) {
             tokio::select! {
                 Some(done) = self.in_flight.join_next(), if !self.in_flight.is_empty() => {
@@ -270,11 +275,11 @@ impl Producer {
         self.dispatch().await
     }
 
-    /// Sends all that is open and waits for the next answer; `false` when nothing is left to wait for. What a flush
-    /// does, step by step, for who looks at the deliveries in between.
+    /// Sends all open batches and waits for the next response. Returns `false` when nothing is left to wait for. This
+    /// is one step of a flush, for callers that inspect deliveries in between.
     ///
     /// # Errors
-    /// [`ClientError`] when a batch could not be delivered.
+    /// [`ClientError`] if a batch could not be delivered.
     pub async fn drain(&mut self) -> Result<bool> {
         self.close_lingering(true)?;
         self.dispatch().await?;
@@ -310,9 +315,9 @@ impl Producer {
         Ok(())
     }
 
-    /// Sends what is ready, a request a leader, not more at once than the settings allow.
+    /// Sends the ready batches in one request per leader, up to the in-flight limit.
     async fn dispatch(&mut self) -> Result<()> {
-        // Answers that are there make room, also for who only ever sends.
+        // Handle finished requests first to free capacity, even if the caller only ever calls `send`.
         while let Some(done) = self.in_flight.try_join_next() {
             if let Ok(sent) = done {
                 self.complete(sent);
@@ -338,7 +343,7 @@ impl Producer {
             any = true;
         }
         if any {
-            // A caller that never waits would keep a runtime of one thread from writing to the socket.
+            // On a single-threaded runtime, a caller that never yields would block the socket writer.
             tokio::task::yield_now().await;
         }
         self.expire();
@@ -393,7 +398,7 @@ impl Producer {
     }
 
     fn complete(&mut self, Sent { leader, batches, was_connected, answer }: Sent) {
-        // Also with `retries=0` a batch has its one try.
+        // Even with `retries=0`, a batch gets one real attempt.
         let may_repeat = self.config.retries || !was_connected;
         if let Some(n) = self.requests.get_mut(&leader) {
             *n -= 1;
@@ -444,14 +449,14 @@ impl Producer {
         }
     }
 
-    /// Gives up on batches that found no leader in time.
+    /// Fails batches that found no leader within the delivery timeout.
     fn expire(&mut self) {
         let timeout = self.config.delivery_timeout;
         for (name, topic) in &mut self.topics {
             for (partition, lane) in topic.lanes.iter_mut().enumerate() {
                 for batch in lane.take_expired(timeout) {
                     self.buffered -= batch.bytes.len();
-                    let text = format!("no leader took the records within {}", humantime::format_duration(timeout));
+                    let text = format!("no leader accepted the records within {}", humantime::format_duration(timeout));
                     let subject = format!("cannot produce to {name}-{partition}");
                     let late = ClientError::refused(subject, ErrorCode::RequestTimedOut, Some(text));
                     if self.config.report_deliveries {

@@ -1,4 +1,4 @@
-//! Client settings as text.
+//! Client properties.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -8,7 +8,7 @@ use super::{ClientError, Result};
 use logbus_config::Providers;
 use logbus_model as model;
 
-/// Client settings as text, by their Java names: a `--command-config` file and what the command line adds to it.
+/// Client properties under their Java names, from a `--command-config` file and command-line overrides.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Properties {
     values: model::Properties,
@@ -20,15 +20,15 @@ impl Properties {
     /// Reads a `.properties` file.
     ///
     /// # Errors
-    /// When it cannot be read, or is no text.
+    /// If the file cannot be read or is not text.
     pub fn load(path: &Path) -> std::io::Result<Properties> {
         Properties::parse(&std::fs::read(path)?)
     }
 
-    /// Reads the bytes of such a file.
+    /// Parses the contents of a `.properties` file.
     ///
     /// # Errors
-    /// When they are no text.
+    /// If the bytes are not text.
     pub fn parse(bytes: &[u8]) -> std::io::Result<Properties> {
         let values = model::Properties::read(bytes).map_err(super::text_file::not_text)?;
         Ok(Properties { values, templates: BTreeMap::new() })
@@ -74,7 +74,7 @@ impl Properties {
         self.templates.get(key).map(String::as_str).or_else(|| self.values.get(key)).unwrap_or_default()
     }
 
-    /// These settings with others under them: where both say something, these count.
+    /// Returns these properties merged over `base`. These win where both have a key.
     #[must_use]
     pub fn over(&self, base: &Properties) -> Properties {
         let mut all = base.clone();
@@ -84,7 +84,7 @@ impl Properties {
         all
     }
 
-    /// Takes one out.
+    /// Removes a property.
     pub fn remove(&mut self, key: &str) {
         self.values.remove(key);
         self.templates.remove(key);
@@ -95,7 +95,7 @@ impl Properties {
         self.iter().map(|(key, _)| (key, self.as_written(key))).collect::<model::Properties>().to_text()
     }
 
-    /// Sets one.
+    /// Sets a property.
     pub fn set(&mut self, key: impl AsRef<str>, value: impl AsRef<str>) {
         let (key, value) = (key.as_ref(), value.as_ref());
         if self.values.get(key) != Some(value) {
@@ -104,52 +104,53 @@ impl Properties {
         self.values.set(key, value);
     }
 
-    /// As they were read.
+    /// Returns the underlying properties, with untrimmed values.
     pub(super) const fn raw(&self) -> &model::Properties {
         &self.values
     }
 
-    /// The value of a key.
+    /// Returns the trimmed value of a key.
     pub fn get(&self, key: &str) -> Option<&str> {
         self.values.get(key).map(str::trim)
     }
 
-    /// All of them.
+    /// Iterates over all properties.
     pub fn iter(&self) -> impl Iterator<Item = (&str, &str)> {
         self.values.iter()
     }
 
-    /// A number.
+    /// Parses a value as a number.
     ///
     /// # Errors
-    /// [`ClientError::Config`] when the value is not one.
+    /// [`ClientError::Config`] if the value is not a number of type `T`.
     pub fn number<T: std::str::FromStr>(&self, key: &str) -> Result<Option<T>> {
         let invalid =
-            || ClientError::Config(format!("{key}={} is not a number that fits", self.as_written(key).trim()));
+            || ClientError::Config(format!("{key}={} is not a number or is out of range", self.as_written(key).trim()));
         let parse = |text: &str| text.parse().map_err(|_| invalid());
         self.get(key).map(parse).transpose()
     }
 
-    /// Milliseconds.
+    /// Parses a value as milliseconds.
     ///
     /// # Errors
-    /// [`ClientError::Config`] when the value is not a number.
+    /// [`ClientError::Config`] if the value is not a number.
     pub fn millis(&self, key: &str) -> Result<Option<Duration>> {
         Ok(self.number(key)?.map(Duration::from_millis))
     }
 
-    /// `true` or `false`.
+    /// Parses a value as `true` or `false`.
     ///
     /// # Errors
-    /// [`ClientError::Config`] for anything else.
+    /// [`ClientError::Config`] for any other value.
     pub fn flag(&self, key: &str) -> Result<Option<bool>> {
         match self.get(key).map(str::to_ascii_lowercase).as_deref() {
             None => Ok(None),
             Some("true") => Ok(Some(true)),
             Some("false") => Ok(Some(false)),
-            Some(_) => {
-                Err(ClientError::Config(format!("{key}={} is neither true nor false", self.as_written(key).trim())))
-            }
+            Some(_) => Err(ClientError::Config(format!(
+                "invalid {key}={}: expected true or false",
+                self.as_written(key).trim()
+            ))),
         }
     }
 }

@@ -1,4 +1,4 @@
-//! Reading the records of a fetch answer: batches, decompression, and what an isolation level hides.
+//! Decoding the records of a Fetch response: batches, decompression and isolation levels.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -9,14 +9,14 @@ use logbus_wire::batch::{ControlRecordType, Record, RecordsIter, batches, valida
 use logbus_wire::compression::DEFAULT_DECOMPRESSED_LIMIT;
 use logbus_wire::messages::fetch::AbortedTransaction;
 
-/// The aborted transactions of a fetch answer, as a reader of committed records needs them.
+/// The aborted transactions of a Fetch response, indexed for a `read_committed` consumer.
 #[derive(Clone, Debug, Default)]
 pub struct AbortedTransactions {
     by_first_offset: BTreeMap<i64, Vec<i64>>,
 }
 
 impl AbortedTransactions {
-    /// Takes the list of the answer; empty when everything is to be read.
+    /// Indexes the list from the response. The list is empty with `read_uncommitted`.
     pub fn new(list: &[AbortedTransaction]) -> AbortedTransactions {
         let mut by_first_offset: BTreeMap<i64, Vec<i64>> = BTreeMap::new();
         for aborted in list {
@@ -26,9 +26,8 @@ impl AbortedTransactions {
     }
 }
 
-/// Calls `visit` for each record at or after `from` that an application may see, and gives the offset to go on from.
-/// A batch that is cut short at the end, as fetch answers have them, ends the walk. `visit` returns `false` to
-/// stop after the record it was given.
+/// Calls `visit` for each record at or after `from` that is visible to applications, and returns the next offset to
+/// read. Stops at a truncated final batch, which is normal in Fetch responses, or after `visit` returns `false`.
 ///
 /// # Errors
 /// [`ClientError::Records`] for a corrupt batch.
@@ -123,7 +122,7 @@ mod tests {
     }
 
     #[test]
-    fn records_before_the_position_and_a_cut_batch_are_not_seen() {
+    fn skips_records_before_the_position_and_a_truncated_batch() {
         let mut bytes = batch(10, &["a", "b", "c"], -1);
         bytes.extend(&batch(13, &["d"], -1)[..40]);
         assert_eq!(read(&bytes, 11, &[]), (vec!["b".into(), "c".into()], 13));

@@ -1,23 +1,23 @@
-//! Which errors inside an answer mean "ask another broker, or ask again".
+//! Classification of the error codes that call for a retry, possibly on another broker.
 
 use logbus_model::ErrorCode;
 use logbus_wire::api::ApiKey;
 use logbus_wire::messages as m;
 use logbus_wire::schema::Request;
 
-/// A request whose answer can be judged: what in it says that the broker was the wrong one, or not ready.
+/// A request whose response can indicate that the broker is the wrong one or is not ready.
 pub trait Routed: Request {
-    /// The error codes of the answer that speak about routing.
+    /// Returns the response's error codes that are relevant to routing.
     fn codes(response: &Self::Response) -> impl Iterator<Item = i16>;
 
-    /// The first that calls for another try.
+    /// Returns the first error code that calls for a retry.
     fn retriable(response: &Self::Response) -> Option<ErrorCode> {
         Self::codes(response).map(ErrorCode::from_code).find(|&code| is_transient(code))
     }
 }
 
-/// Whether asking again, after a fresh look at the cluster, can help. Narrower than "retriable" of the Java client:
-/// a topic that is not there is an answer for an operator, not a reason to wait.
+/// Returns whether a retry after a metadata refresh can help. This is narrower than the Java client's "retriable": an
+/// operator wants to hear that a topic does not exist, not to wait for it.
 pub(super) const fn is_transient(code: ErrorCode) -> bool {
     matches!(
         code,
@@ -38,7 +38,7 @@ pub(super) fn found_no_controller<R: Routed>(response: &R::Response) -> bool {
         && R::codes(response).all(|code| code == ErrorCode::RequestTimedOut.code())
 }
 
-/// Whether the partition's leader is elsewhere, or not known yet.
+/// Returns whether the code means that the partition's leader has moved or is not known yet.
 pub(super) const fn is_leadership(code: ErrorCode) -> bool {
     matches!(
         code,

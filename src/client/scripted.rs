@@ -1,4 +1,4 @@
-//! A broker for tests of this room and of those above it, which says what the test has it say.
+//! A scripted mock broker, for tests of this crate and of the crates that depend on it.
 
 #![allow(clippy::unwrap_used)]
 
@@ -23,12 +23,12 @@ use logbus_wire::messages::metadata::{
 };
 use logbus_wire::schema::{Message, Request};
 
-/// The id that it gives itself.
+/// The mock broker's node id.
 pub const NODE: i32 = 1;
 
-/// A request as it came.
+/// A request that the mock broker received.
 pub struct Asked {
-    /// What it is.
+    /// The API key.
     pub key: ApiKey,
     version: i16,
     frame: Bytes,
@@ -36,7 +36,7 @@ pub struct Asked {
 }
 
 impl Asked {
-    /// The request itself.
+    /// Decodes the request.
     pub fn read<R: Request>(&self) -> R {
         assert_eq!(self.key, R::KEY);
         let mut input = Reader::new(self.frame.clone());
@@ -44,12 +44,12 @@ impl Asked {
         R::read(&mut input, self.version).unwrap()
     }
 
-    /// An answer to it.
+    /// Encodes a response to the request.
     pub fn answer(&self, response: &impl Message) -> Option<Bytes> {
         Some(response.to_bytes(self.version))
     }
 
-    /// The answer to Metadata where this broker is the only one, and these are the topics.
+    /// Encodes a Metadata response with these topics and this broker as the only one.
     pub fn metadata(&self, topics: &[MetadataResponseTopic]) -> Option<Bytes> {
         let named = |name: &Option<String>| topics.iter().find(|topic| topic.name == *name).cloned();
         let missing = |name| MetadataResponseTopic {
@@ -66,7 +66,7 @@ impl Asked {
         self.answer(&MetadataResponse { brokers: vec![broker], controller_id: NODE, topics, ..Default::default() })
     }
 
-    /// What it says of itself where the test says nothing; to all else it hangs up.
+    /// Returns the default response for requests that the script does not handle. `None` closes the connection.
     fn usual(&self) -> Option<Bytes> {
         match self.key {
             ApiKey::ApiVersions => {
@@ -96,7 +96,7 @@ impl Asked {
     }
 }
 
-/// A topic as Metadata tells it, by the leader of each partition; -1 for none.
+/// Builds a topic's metadata from the leader of each partition, with -1 for no leader.
 pub fn topic(name: &str, leaders: &[i32]) -> MetadataResponseTopic {
     let partition = |(partition_index, &leader_id)| MetadataResponsePartition {
         error_code: if leader_id < 0 { ErrorCode::LeaderNotAvailable.code() } else { 0 },
@@ -112,7 +112,8 @@ pub fn topic(name: &str, leaders: &[i32]) -> MetadataResponseTopic {
     }
 }
 
-/// Starts one, and gives a client's handle on it. Where `script` has no answer it says who it is, or hangs up.
+/// Starts a mock broker and returns a client for it. If `script` returns `None`, the broker gives a default response to
+/// discovery requests and disconnects on any other.
 pub async fn cluster(script: impl FnMut(&Asked) -> Option<Bytes> + Send + 'static) -> Cluster {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let here = listener.local_addr().unwrap();

@@ -1,7 +1,7 @@
-//! Security of connections: TLS with the stores that Java uses, and SASL.
+//! Connection security: TLS with Java's keystores and truststores, and SASL.
 //!
-//! [`Security`] is what the settings ask for: `tls` shakes hands, `sasl` authenticates with what `jaas` reads, by SCRAM or
-//! `oauth`.
+//! [`Security`] holds the configured protocol. `tls` performs the handshake. `sasl` authenticates with the credentials
+//! that `jaas` reads, using SCRAM or `oauth`.
 
 mod jaas;
 mod oauth;
@@ -21,21 +21,21 @@ pub use tls::{CertificateProblem, ProblemKind, Tls, TlsFailure, host_of};
 
 use super::{ClientError, Properties, Result};
 
-/// How connections are secured; the default is not at all.
+/// The security protocol of connections. The default is PLAINTEXT.
 #[derive(Clone, Debug, Default)]
 pub struct Security {
-    /// With TLS.
+    /// The TLS config, if TLS is enabled.
     pub tls: Option<Arc<Tls>>,
-    /// With a login.
+    /// The SASL config, if SASL is enabled.
     pub sasl: Option<Arc<Sasl>>,
 }
 
 impl Security {
-    /// Takes `security.protocol` and what belongs to it.
+    /// Reads `security.protocol` and its TLS and SASL configs.
     ///
     /// # Errors
-    /// [`ClientError::Config`] for a protocol that there is not, [`ClientError::Security`] for stores, logins and
-    /// settings that cannot be used.
+    /// [`ClientError::Config`] for an unknown protocol. [`ClientError::Security`] for an unusable keystore, truststore,
+    /// SASL config or other security config.
     pub fn from_properties(properties: &Properties) -> Result<Security> {
         let protocol = properties.get("security.protocol").unwrap_or("PLAINTEXT");
         let (tls, sasl) = match protocol.to_ascii_uppercase().as_str() {
@@ -56,7 +56,7 @@ impl Security {
         })
     }
 
-    /// Its name as `security.protocol`.
+    /// Returns the value of `security.protocol`.
     pub fn protocol(&self) -> &'static str {
         match (&self.tls, &self.sasl) {
             (None, None) => "PLAINTEXT",

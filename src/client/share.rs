@@ -1,8 +1,9 @@
-//! Reading as a member of a share group (KIP-932): the broker hands out records and waits to hear what became of each.
+//! A consumer for share groups (KIP-932), in which the broker delivers records and waits for an acknowledgement of
+//! each.
 //!
-//! `member` keeps the membership, `session` says what each leader is asked and told, `records` is what came, and
-//! [`ShareConsumer`] ties them together. Like the reader of partitions it spawns nothing that outlives a request: whoever
-//! uses it calls [`ShareConsumer::poll`] more often than the session timeout.
+//! `member` maintains the membership, `session` tracks the share session with each leader, `records` holds the acquired
+//! records, and [`ShareConsumer`] ties them together. As with the regular consumer, no task outlives its request, so
+//! the caller must call [`ShareConsumer::poll`] more often than the session timeout.
 
 mod consumer;
 mod member;

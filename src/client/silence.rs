@@ -1,5 +1,7 @@
-//! Brokers that take connections and answer nothing. One that works on a long answer is told from one that hangs by a
-//! second connection: it still says there which versions it speaks. A hanging one costs a second or two, once.
+//! Detection of brokers that accept connections but do not respond.
+//!
+//! A second connection distinguishes a slow broker from a hung one, because a slow broker still responds to
+//! ApiVersions. A hung broker costs a second or two, once.
 
 use std::collections::HashMap;
 use std::future::Future;
@@ -17,18 +19,18 @@ use logbus_wire::messages::describe_quorum::{
 };
 use logbus_wire::schema::Request;
 
-/// How long a broker may be silent where others can be asked.
+/// Time without a response after which a broker counts as unresponsive, if other brokers are available.
 pub(super) const PATIENCE: Duration = Duration::from_millis(1_500);
-/// The same where a person gave the whole operation much time.
+/// Upper bound for that time when the user has set a long timeout.
 pub(super) const LONGEST_PATIENCE: Duration = Duration::from_secs(5);
-/// What has nobody beside it is given so many times that, before it is given up.
+/// Multiplier for that time when there is no other broker to fall back to.
 pub(super) const ALONE: u32 = 3;
-/// So long a broker that was found silent is taken for silent without being asked again.
+/// Time for which an unresponsive broker is skipped without another attempt.
 const REMEMBERED: Duration = Duration::from_secs(5);
-/// This part of the patience passes before a late answer is looked into.
+/// The first probe is sent after the response timeout divided by this.
 const QUIET: u32 = 3;
 
-/// Requests that a broker passes on to the active controller, and holds back while there is none.
+/// Requests that a broker forwards to the active controller, and delays while there is none.
 const DECIDED_ELSEWHERE: &[ApiKey] = &[
     ApiKey::CreateTopics,
     ApiKey::DeleteTopics,
@@ -59,14 +61,14 @@ pub(super) fn is_metadata_change(key: ApiKey) -> bool {
     DECIDED_ELSEWHERE.contains(&key) && !Guard::is_reading(key)
 }
 
-/// The question about the quorum, which only an active controller answers with a leader.
+/// Builds a DescribeQuorum request for the metadata log. Only an active controller responds with a leader.
 pub fn who_leads() -> DescribeQuorumRequest {
     let partitions = vec![DescribeQuorumRequestPartitionData { partition_index: 0 }];
     let topic = DescribeQuorumRequestTopicData { topic_name: "__cluster_metadata".to_owned(), partitions };
     DescribeQuorumRequest { topics: vec![topic] }
 }
 
-/// Since when brokers are silent, by address.
+/// The unresponsive brokers, by address.
 #[derive(Default)]
 pub(super) struct Silent(Mutex<HashMap<String, Silence>>);
 
@@ -76,14 +78,14 @@ struct Silence {
 }
 
 impl Silent {
-    /// Why `address` is not worth a try now.
+    /// Returns an error if `address` was recently found unresponsive.
     pub(super) fn reason(&self, address: &str) -> Option<ClientError> {
         let known = self.0.lock();
         let silence = known.get(address).filter(|silence| silence.looked.elapsed() < REMEMBERED)?;
         Some(unanswered(address, silence.since.elapsed()))
     }
 
-    /// Notes what became of a try that began at `begun`; `patience` is all that it had.
+    /// Records the outcome of a connection attempt that started at `started` and was limited by `timeout`.
     pub(super) fn note<T>(&self, address: &str, begun: Instant, patience: Duration, outcome: &Result<T>) {
         if matches!(outcome, Err(e) if e.is_unreachable()) && begun.elapsed() >= patience {
             self.remember(address, begun);
@@ -92,7 +94,7 @@ impl Silent {
         }
     }
 
-    /// Notes that `address` did not answer just now, nor since `since`.
+    /// Records that `address` has been unresponsive from `since` until now.
     pub(super) fn remember(&self, address: &str, since: Instant) {
         let looked = Instant::now();
         self.0.lock().entry(address.to_owned()).or_insert(Silence { since, looked }).looked = looked;
@@ -101,12 +103,12 @@ impl Silent {
 
 fn unanswered(address: &str, time: Duration) -> ClientError {
     let after = Duration::from_secs(time.as_secs_f64().round().max(1.0) as u64);
-    ClientError::TimedOut { what: "an earlier question", broker: address.to_owned(), after }
+    ClientError::TimedOut { what: "an earlier request", broker: address.to_owned(), after }
 }
 
 impl Connection {
-    /// Sends, and looks into it when the answer stays away: gives up on a broker that answers nobody, and on a request
-    /// that waits for an active controller where there is none, long before `limit`.
+    /// Sends a request and probes the broker if the response is late. Fails long before `limit` if the broker is
+    /// unresponsive, or if the request needs an active controller and there is none.
     pub(super) async fn ask<R: Request>(&self, request: &R, version: i16, limit: Duration) -> Result<R::Response> {
         let frame = self.watched(R::KEY, self.exchange(request, version, limit)?).await?;
         self.decode::<R>(frame, version)
@@ -152,17 +154,17 @@ impl Connection {
     }
 }
 
-/// What a second connection tells of a broker whose answer is late.
+/// The result of probing a broker on a second connection.
 enum Found {
-    /// It answers others: it is at work on this one.
+    /// The broker responds to other requests, so it is still working on this one.
     Well,
-    /// It answers nobody.
+    /// The broker does not respond at all.
     Silent,
-    /// It has no active controller to pass a request on to.
+    /// The broker has no active controller to forward the request to.
     Leaderless,
 }
 
-/// Boxed, as opening a connection may send requests that are looked into.
+/// Probes a broker on a new connection. The future is boxed because opening a connection can itself trigger a probe.
 fn look(
     address: String,
     mut config: ClientConfig,
@@ -173,7 +175,7 @@ fn look(
     config.connect_timeout = patience;
     config.request_timeout = patience;
     if !needs_controller {
-        // Whoever they are: versions are told before a login.
+        // ApiVersions needs no authentication.
         config.security = Security { sasl: None, ..config.security };
     }
     Box::pin(async move {
@@ -192,7 +194,7 @@ fn look(
             Ok(answer) => {
                 let partitions = answer.topics.iter().flat_map(|topic| &topic.partitions);
                 let is_led = partitions.map(|p| p.leader_id).any(|leader| leader >= 0);
-                // Whoever may not ask was told so by the controller.
+                // An authorization error comes from the controller, so there is one.
                 let is_refused = answer.error_code == ErrorCode::ClusterAuthorizationFailed.code();
                 if is_led || is_refused { Found::Well } else { Found::Leaderless }
             }
@@ -207,7 +209,7 @@ mod tests {
     use super::*;
     use crate::{Cluster, Target, Topics, scripted};
 
-    /// An address that takes connections and never answers.
+    /// Returns a listener that accepts connections and never responds.
     async fn hanging() -> (tokio::net::TcpListener, String) {
         let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
         let address = listener.local_addr().unwrap().to_string();
@@ -219,7 +221,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_broker_that_hangs_holds_up_nobody_who_knows_another() {
+    async fn falls_back_from_a_hung_bootstrap_server() {
         let (_listener, hanging) = hanging().await;
         let well = scripted::cluster(|_| None).await.config().bootstrap[0].clone();
         let cluster = Cluster::new(config(vec![hanging, well], PATIENCE));
@@ -228,7 +230,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn nobody_queues_behind_an_answer_that_was_given_up() {
+    async fn does_not_queue_behind_an_abandoned_request() {
         let bootstrap = scripted::cluster(|_| None).await.config().bootstrap.clone();
         let cluster = Cluster::new(config(bootstrap, PATIENCE));
         let first = cluster.connection(Target::Any).await.unwrap();
@@ -244,15 +246,15 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_broker_that_hangs_is_named_and_remembered() {
+    async fn reports_and_remembers_a_hung_broker() {
         let (listener, hanging) = hanging().await;
         let cluster = Cluster::new(config(vec![hanging.clone()], Duration::from_millis(50)));
         let error = cluster.connection(Target::Any).await.unwrap_err();
         assert!(error.is_unreachable() && error.to_string().contains(&hanging), "{error}");
-        // Nobody listens there now, which another try would notice.
+        // Close the listener, so that a new connection attempt would fail with a different error.
         drop(listener);
         let error = cluster.connection(Target::Any).await.unwrap_err();
-        assert!(error.to_string().starts_with("no answer to "), "{error}");
+        assert!(error.to_string().starts_with("no response to "), "{error}");
     }
 
     #[tokio::test]

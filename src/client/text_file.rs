@@ -1,37 +1,37 @@
-//! Files that a person saved, read whole.
+//! Reading user-edited text files.
 
 use std::io;
 use std::path::Path;
 
 use logbus_model::text::{self, NotText};
 
-/// Reads a text, however it says that it was saved.
+/// Reads a text file and detects its encoding.
 ///
 /// # Errors
-/// The file system's; [`io::ErrorKind::InvalidData`] with [`NotText`] inside for what is no text.
+/// Any I/O error, or [`io::ErrorKind::InvalidData`] wrapping [`NotText`] if the file is not text.
 pub fn read_text(path: impl AsRef<Path>) -> io::Result<String> {
     decoded(std::fs::read(path)?)
 }
 
-/// The text that bytes are.
+/// Decodes bytes as text.
 ///
 /// # Errors
-/// As [`read_text`].
+/// See [`read_text`].
 pub fn decoded(bytes: Vec<u8>) -> io::Result<String> {
     text::decode(&bytes).map(std::borrow::Cow::into_owned).map_err(not_text)
 }
 
-/// As an error of reading.
+/// Wraps a decoding error in an I/O error.
 pub fn not_text(error: NotText) -> io::Error {
     io::Error::new(io::ErrorKind::InvalidData, error)
 }
 
-/// What to do about an error of reading, when it is the text's and not the disk's.
+/// Returns a hint if a read error was caused by the file's encoding.
 pub fn how_to_save(error: &io::Error) -> Option<&'static str> {
     error.get_ref().is_some_and(|inner| inner.is::<NotText>()).then_some(NotText::HINT)
 }
 
-/// An error of reading in one sentence, for who has no place for a hint.
+/// Formats a read error together with its hint, for callers that cannot show the hint separately.
 pub fn reason(error: &io::Error) -> String {
     how_to_save(error).map_or_else(|| error.to_string(), |hint| format!("{error}; {hint}"))
 }
@@ -41,7 +41,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_file_that_is_no_text_is_refused_with_the_way_to_save_it() {
+    fn rejects_an_unknown_encoding_with_a_hint() {
         let folder = tempfile::tempdir().unwrap();
         let path = folder.path().join("plan.csv");
         std::fs::write(&path, b"th\xe9me,0,5\n").unwrap();

@@ -1,7 +1,7 @@
-//! AWS: who a client is there, and how it proves that to a broker of Amazon MSK (the mechanism `AWS_MSK_IAM`).
+//! AWS credentials, and authentication to Amazon MSK with the `AWS_MSK_IAM` mechanism.
 //!
-//! [`Sources`] finds keys in what a machine has at hand: the environment and the profiles of `~/.aws`. Nothing here asks
-//! the network for any.
+//! [`Sources`] finds credentials locally, in the environment and in the profiles of `~/.aws`. This module never uses
+//! the network.
 
 mod msk;
 mod profiles;

@@ -1,28 +1,28 @@
-//! What a certificate says, for messages to people and for the check of a broker's name.
+//! Certificate details, for messages and for host name verification.
 
 use std::net::IpAddr;
 
 use super::der::{Damaged, Der, tag};
 
-/// The parts of an X.509 certificate that are looked at here; its signature is rustls's business.
+/// The fields of an X.509 certificate that logbus uses. Signature verification is left to rustls.
 #[derive(Clone, Debug, PartialEq, Eq, serde::Serialize)]
 pub struct Certificate {
-    /// Whose it is.
+    /// The subject's distinguished name.
     pub subject: String,
-    /// Who signed it.
+    /// The issuer's distinguished name.
     pub issuer: String,
-    /// The first moment at which it counts, in seconds since 1970.
+    /// Start of the validity period, in seconds since the Unix epoch.
     pub not_before: i64,
-    /// The last one.
+    /// End of the validity period, in seconds since the Unix epoch.
     pub not_after: i64,
-    /// Names of hosts that it is for.
+    /// The DNS names among the subject alternative names.
     pub dns_names: Vec<String>,
-    /// Addresses that it is for.
+    /// The IP addresses among the subject alternative names.
     pub ip_addresses: Vec<IpAddr>,
 }
 
 impl Certificate {
-    /// Reads a certificate.
+    /// Parses a DER certificate.
     pub fn parse(der: &[u8]) -> Result<Certificate, Damaged> {
         let mut tbs = Der::new(der).enter(tag::SEQUENCE)?.enter(tag::SEQUENCE)?;
         tbs.take_if(tag::CONTEXT_0)?;
@@ -43,8 +43,8 @@ impl Certificate {
         Ok(Certificate { subject, issuer, not_before, not_after, dns_names, ip_addresses })
     }
 
-    /// Whether it is for this host, by the rules of Java's HTTPS check: an address needs an alternative name of its
-    /// own; a name may stand in the subject when there are no alternative names of hosts.
+    /// Returns whether the certificate matches a host, by the rules of Java's HTTPS check. An IP address must be a
+    /// subject alternative name. A host name may be the common name if there are no DNS alternative names.
     pub fn is_for(&self, host: &str) -> bool {
         if let Ok(address) = host.trim_start_matches('[').trim_end_matches(']').parse::<IpAddr>() {
             return self.ip_addresses.contains(&address);
@@ -59,23 +59,23 @@ impl Certificate {
         self.subject.split(", ").find_map(|part| part.strip_prefix("CN="))
     }
 
-    /// What it is for, in words.
+    /// Returns the names that the certificate is valid for, as a comma-separated list.
     pub fn names(&self) -> String {
         let mut names = self.dns_names.clone();
         names.extend(self.ip_addresses.iter().map(ToString::to_string));
         if self.dns_names.is_empty() {
             names.extend(self.common_name().map(str::to_owned));
         }
-        if names.is_empty() { "no name at all".to_owned() } else { names.join(", ") }
+        if names.is_empty() { "no host name".to_owned() } else { names.join(", ") }
     }
 
-    /// Its last moment, as people read it.
+    /// Returns the formatted expiry time.
     pub fn expiry(&self) -> String {
         moment(self.not_after)
     }
 }
 
-/// The algorithm and the key of a certificate's `SubjectPublicKeyInfo`: the content of the one, the bits of the other.
+/// Returns the algorithm identifier's content and the key's bit string from a certificate's `SubjectPublicKeyInfo`.
 pub(super) fn public_key(der: &[u8]) -> Result<(&[u8], &[u8]), Damaged> {
     let mut tbs = Der::new(der).enter(tag::SEQUENCE)?.enter(tag::SEQUENCE)?;
     tbs.take_if(tag::CONTEXT_0)?;
@@ -88,7 +88,7 @@ pub(super) fn public_key(der: &[u8]) -> Result<(&[u8], &[u8]), Damaged> {
     Ok((info.take(tag::SEQUENCE)?, info.take(tag::BIT_STRING)?))
 }
 
-/// A time as people read it.
+/// Formats seconds since the Unix epoch as a UTC time.
 pub fn moment(seconds: i64) -> String {
     jiff::Timestamp::from_second(seconds)
         .map_or_else(|_| format!("@{seconds}"), |at| at.strftime("%Y-%m-%d %H:%M:%SZ").to_string())
@@ -97,7 +97,7 @@ pub fn moment(seconds: i64) -> String {
 fn name_matches(pattern: &str, host: &str) -> bool {
     let host = host.trim_end_matches('.');
     match pattern.strip_prefix("*.") {
-        // A star stands for one label, and not for the whole of a name of two.
+        // A wildcard matches exactly one label, and needs at least two labels after it.
         Some(rest) => host.split_once('.').is_some_and(|(label, domain)| {
             !label.is_empty() && rest.contains('.') && domain.eq_ignore_ascii_case(rest)
         }),
@@ -105,7 +105,7 @@ fn name_matches(pattern: &str, host: &str) -> bool {
     }
 }
 
-/// A distinguished name, the most special part first, as Java prints it.
+/// Formats a distinguished name as Java does, with the most specific part first.
 fn name(mut rdns: Der<'_>) -> Result<String, Damaged> {
     let mut parts = Vec::new();
     while !rdns.is_empty() {
@@ -137,7 +137,7 @@ fn text(kind: u8, body: &[u8]) -> String {
     String::from_utf8_lossy(body).into_owned()
 }
 
-/// `UTCTime` (`YYMMDDhhmmssZ`) or `GeneralizedTime` (`YYYYMMDDhhmmssZ`).
+/// Parses a `UTCTime` (`YYMMDDhhmmssZ`) or a `GeneralizedTime` (`YYYYMMDDhhmmssZ`).
 fn time(der: &mut Der<'_>) -> Result<i64, Damaged> {
     let element = der.next()?;
     let digits = std::str::from_utf8(element.body).ok().and_then(|text| text.strip_suffix('Z')).ok_or(Damaged)?;
@@ -149,7 +149,7 @@ fn time(der: &mut Der<'_>) -> Result<i64, Damaged> {
     let number = |from: usize, to: usize| digits.get(from..to).and_then(|d| d.parse::<i16>().ok()).ok_or(Damaged);
     let small = |at: usize| number(at, at + 2).and_then(|n| i8::try_from(n).map_err(|_| Damaged));
     let mut full = number(0, year)? + rest;
-    // RFC 5280: two digits below 50 are of this century.
+    // RFC 5280: two-digit years below 50 are in the 21st century.
     if year == 2 && full < 1950 {
         full += 100;
     }
@@ -178,7 +178,7 @@ fn alternative_names(
             continue;
         }
         let mut value = extension.next()?;
-        // A BOOLEAN says whether it is critical.
+        // Skip the optional BOOLEAN that marks the extension as critical.
         if value.tag == 0x01 {
             value = extension.next()?;
         }
@@ -212,7 +212,7 @@ mod tests {
     }
 
     #[test]
-    fn a_name_is_checked_as_java_checks_it() {
+    fn verifies_host_names_as_java_does() {
         let san = for_names("CN=other", &["kafka.example.org", "*.b.example.org"], &["10.0.0.1"]);
         for good in ["kafka.example.org", "KAFKA.example.org", "x.b.example.org", "10.0.0.1"] {
             assert!(san.is_for(good), "{good}");

@@ -1,8 +1,8 @@
-//! Reading DER (X.690): what certificates, encrypted keys and PKCS12 stores are made of.
+//! A DER (X.690) reader for certificates, encrypted keys and PKCS12 stores.
 
-/// The bytes are not what they should be.
+/// The error for malformed input.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("the data is damaged, or of another format")]
+#[error("the data is corrupt or in a different format")]
 pub struct Damaged;
 
 /// Universal tags, and the context tags that the formats here use.
@@ -30,23 +30,23 @@ pub mod tag {
 /// One element.
 #[derive(Clone, Copy, Debug)]
 pub struct Element<'a> {
-    /// Its tag.
+    /// The tag.
     pub tag: u8,
-    /// Its content.
+    /// The content, without tag and length.
     pub body: &'a [u8],
 }
 
-/// Elements one after the other.
+/// A reader over a sequence of elements.
 #[derive(Clone, Copy, Debug)]
 pub struct Der<'a>(&'a [u8]);
 
 impl<'a> Der<'a> {
-    /// Reads from the start.
+    /// Creates a reader at the start of `bytes`.
     pub fn new(bytes: &'a [u8]) -> Der<'a> {
         Der(bytes)
     }
 
-    /// Whether nothing is left.
+    /// Returns whether all bytes have been read.
     pub fn is_empty(&self) -> bool {
         self.0.is_empty()
     }
@@ -56,12 +56,12 @@ impl<'a> Der<'a> {
         self.0
     }
 
-    /// The next element, whatever it is.
+    /// Reads the next element, with any tag.
     pub fn next(&mut self) -> Result<Element<'a>, Damaged> {
         let (&tag, &first) = self.0.first().zip(self.0.get(1)).ok_or(Damaged)?;
         let (header, len) = match first {
             0..=0x7f => (2, usize::from(first)),
-            // Four bytes of length are more than any store has; an indefinite length (0x80) is BER.
+            // Four length bytes are enough for any store. An indefinite length (0x80) is BER, not DER.
             0x81..=0x84 => {
                 let count = usize::from(first & 0x7f);
                 let raw = self.0.get(2..2 + count).ok_or(Damaged)?;
@@ -75,29 +75,29 @@ impl<'a> Der<'a> {
         Ok(Element { tag, body: &whole[header..] })
     }
 
-    /// The content of the next element, which must have this tag.
+    /// Reads the content of the next element, which must have this tag.
     pub fn take(&mut self, tag: u8) -> Result<&'a [u8], Damaged> {
         let element = self.next()?;
         if element.tag == tag { Ok(element.body) } else { Err(Damaged) }
     }
 
-    /// The elements inside the next one.
+    /// Returns a reader over the content of the next element.
     pub fn enter(&mut self, tag: u8) -> Result<Der<'a>, Damaged> {
         self.take(tag).map(Der)
     }
 
-    /// The content of the next element if it has this tag; otherwise it stays.
+    /// Reads the content of the next element if it has this tag. Otherwise consumes nothing.
     pub fn take_if(&mut self, tag: u8) -> Result<Option<&'a [u8]>, Damaged> {
         if self.0.first() == Some(&tag) { self.take(tag).map(Some) } else { Ok(None) }
     }
 
-    /// A number that is not negative.
+    /// Reads a non-negative INTEGER.
     pub fn number(&mut self) -> Result<u32, Damaged> {
         number(self.take(tag::INTEGER)?)
     }
 }
 
-/// Writes an element whose content comes in parts.
+/// Encodes an element whose content is the concatenation of `parts`.
 pub fn element(tag: u8, parts: &[&[u8]]) -> Vec<u8> {
     let body = parts.concat();
     let mut out = vec![tag];
@@ -113,7 +113,7 @@ pub fn element(tag: u8, parts: &[&[u8]]) -> Vec<u8> {
     out
 }
 
-/// The value of an INTEGER's content.
+/// Decodes the content of an INTEGER.
 pub fn number(body: &[u8]) -> Result<u32, Damaged> {
     let body = body.strip_prefix(&[0]).unwrap_or(body);
     if body.len() > 4 {
@@ -127,7 +127,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn elements_are_read_in_order_and_lengths_beyond_the_end_are_refused() {
+    fn reads_elements_in_order_and_rejects_overlong_lengths() {
         let mut der = Der::new(&[0x30, 0x06, 0x02, 0x01, 0x05, 0x04, 0x01, 0xaa]);
         let mut inner = der.enter(tag::SEQUENCE).unwrap();
         assert_eq!(inner.number(), Ok(5));

@@ -1,16 +1,17 @@
-//! Distinguished names as `X500Principal.getName` prints them (RFC 2253): what Kafka calls the owner of a certificate.
+//! Distinguished names in the format of `X500Principal.getName` (RFC 2253), which Kafka uses as a certificate's
+//! principal name.
 
 use super::der::{Damaged, Der, Element, element, tag};
 
-/// Types of text that Java prints as text; any other value is printed as its bytes.
+/// The string types that Java prints as text. Any other value is printed in hex.
 const TEXTS: [u8; 6] = [0x0c, 0x13, 0x14, 0x16, 0x1b, tag::BMP_STRING];
-/// What has a backslash before it.
+/// The characters that are escaped with a backslash.
 const ESCAPED: &str = ",=+<>#;\"\\";
 
-/// The name of a certificate's owner, the most special part first: `CN=client,O=Test`.
+/// Returns a certificate's subject, with the most specific part first: `CN=client,O=Test`.
 ///
 /// # Errors
-/// When it is no certificate.
+/// If the bytes are not a certificate.
 pub fn subject(certificate: &[u8]) -> Result<String, Damaged> {
     let mut tbs = Der::new(certificate).enter(tag::SEQUENCE)?.enter(tag::SEQUENCE)?;
     tbs.take_if(tag::CONTEXT_0)?;
@@ -77,7 +78,7 @@ fn escape(text: &str) -> String {
     out
 }
 
-/// `2.5.4.42`.
+/// Formats an OID in dotted notation, such as `2.5.4.42`.
 pub(crate) fn dotted(oid: &[u8]) -> String {
     let mut arcs: Vec<u64> = Vec::new();
     let mut arc = 0u64;
@@ -107,7 +108,7 @@ mod tests {
         (0..hex.len()).step_by(2).map(|at| u8::from_str_radix(&hex[at..at + 2], 16).unwrap()).collect()
     }
 
-    /// The right side is what `new X500Principal(bytes).getName()` gives in Java 17.
+    /// The expected values come from `new X500Principal(bytes).getName()` in Java 17.
     #[test]
     fn names_are_printed_as_java_prints_them() {
         for (name, printed) in [
@@ -157,7 +158,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_certificate_is_refused() {
+    fn rejects_invalid_certificates() {
         for bad in [&b""[..], b"0", b"\x30\x03\x30\x01\x02", &[0x30; 40]] {
             assert!(subject(bad).is_err());
         }

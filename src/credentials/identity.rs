@@ -1,28 +1,28 @@
-//! What stores hold.
+//! The contents of keystores and truststores.
 
-/// A private key and the certificates that vouch for it, its own first.
+/// A private key with its certificate chain.
 #[derive(Clone)]
 pub struct Identity {
-    /// DER, the own one first.
+    /// DER certificates, leaf first.
     pub chain: Vec<Vec<u8>>,
-    /// PKCS8, or what PEM has instead.
+    /// The key in PKCS8, or in the format of its PEM block.
     pub key: Vec<u8>,
 }
 
 /// Whether to read the private keys of a store.
 #[derive(Clone, Copy)]
 pub enum Keys<'a> {
-    /// Skips them. A trust store may hold keys whose password is unknown.
+    /// Skips the keys. A truststore may hold keys whose password is unknown.
     Skip,
-    /// Decrypts them with this password, or else with the store's.
+    /// Decrypts the keys with this password, or with the store's if there is none.
     Read(Option<&'a str>),
 }
 
-/// What a store holds.
+/// The contents of a store.
 #[derive(Clone, Default)]
 pub struct Store {
-    /// Certificates that are trusted.
+    /// The trusted certificates.
     pub trusted: Vec<Vec<u8>>,
-    /// Keys.
+    /// The private keys with their chains.
     pub identities: Vec<Identity>,
 }

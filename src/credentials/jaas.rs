@@ -1,25 +1,25 @@
-//! The grammar of JAAS login configurations: `sasl.jaas.config`, and the file of `java.security.auth.login.config`.
+//! A parser for JAAS configurations: `sasl.jaas.config` and the `java.security.auth.login.config` file.
 
 use std::collections::BTreeMap;
 
 /// A login module with its options.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct LoginModule {
-    /// The class.
+    /// The class name.
     pub class: String,
-    /// `required`, `sufficient`, …
+    /// The control flag, such as `required` or `sufficient`.
     pub flag: String,
-    /// Its options.
+    /// The options.
     pub options: BTreeMap<String, String>,
 }
 
 impl LoginModule {
-    /// An option.
+    /// Returns the value of an option.
     pub fn option(&self, name: &str) -> Option<&str> {
         self.options.get(name).map(String::as_str)
     }
 
-    /// The class without its package.
+    /// Returns the class name without its package.
     pub fn simple_name(&self) -> &str {
         self.class.rsplit('.').next().unwrap_or(&self.class)
     }
@@ -33,10 +33,10 @@ enum Token {
     Sign(char),
 }
 
-/// Reads the modules of a setting: `CLASS FLAG KEY=VALUE … ;`, one or more.
+/// Parses one or more login modules of the form `CLASS FLAG KEY=VALUE … ;`.
 ///
 /// # Errors
-/// What is wrong with it, in words.
+/// A description of the syntax error.
 pub fn parse_setting(text: &str) -> Result<Vec<LoginModule>, String> {
     let tokens = tokens(text)?;
     let mut at = 0;
@@ -44,19 +44,19 @@ pub fn parse_setting(text: &str) -> Result<Vec<LoginModule>, String> {
     while at < tokens.len() {
         modules.push(module(&tokens, &mut at)?);
     }
-    if modules.is_empty() { Err("it names no login module".into()) } else { Ok(modules) }
+    if modules.is_empty() { Err("no login module is specified".into()) } else { Ok(modules) }
 }
 
-/// Reads a file: `NAME { MODULE … };`, and gives the modules of every section.
+/// Parses a file of `NAME { MODULE … };` sections and returns the modules of each.
 ///
 /// # Errors
-/// What is wrong with it, in words.
+/// A description of the syntax error.
 pub fn parse_file(text: &str) -> Result<BTreeMap<String, Vec<LoginModule>>, String> {
     let tokens = tokens(text)?;
     let mut at = 0;
     let mut sections = BTreeMap::new();
     while at < tokens.len() {
-        let name = word(&tokens, &mut at, "the name of a section")?;
+        let name = word(&tokens, &mut at, "a section name")?;
         sign(&tokens, &mut at, '{')?;
         let mut modules = Vec::new();
         while tokens.get(at) != Some(&Token::Sign('}')) {
@@ -80,10 +80,11 @@ pub fn file_of(options: &str) -> Option<&str> {
     Some(["file://localhost", "file://", "file:"].iter().find_map(|url| value.strip_prefix(url)).unwrap_or(value))
 }
 
-/// Expands `${system.property}` and `${/}` in a value of a JAAS file, as Java does. `${{…}}` and an unclosed `${` are kept.
+/// Expands `${system.property}` and `${/}` in a value of a JAAS file, as Java does. `${{…}}` and an unclosed `${` are
+/// kept.
 ///
 /// # Errors
-/// The system property that is undefined, or that would leave the value empty.
+/// A message if a system property is undefined or the value would become empty.
 pub fn expand(value: &str, property: impl Fn(&str) -> Option<String>) -> Result<String, String> {
     let (mut expanded, mut rest) = (String::new(), value);
     while let Some((before, after)) = rest.split_once("${") {
@@ -113,11 +114,11 @@ fn module(tokens: &[Token], at: &mut usize) -> Result<LoginModule, String> {
     let class = word(tokens, at, "a login module")?;
     let flag = word(tokens, at, "a control flag")?;
     if !["required", "requisite", "sufficient", "optional"].contains(&flag.to_ascii_lowercase().as_str()) {
-        return Err(format!("`{flag}` is none of required, requisite, sufficient, optional"));
+        return Err(format!("invalid control flag `{flag}`: expected required, requisite, sufficient or optional"));
     }
     let mut options = BTreeMap::new();
     while tokens.get(*at) != Some(&Token::Sign(';')) {
-        let key = word(tokens, at, "an option, or `;` at the end")?;
+        let key = word(tokens, at, "an option or a final `;`")?;
         sign(tokens, at, '=')?;
         options.insert(key, word(tokens, at, "a value")?);
     }
@@ -128,8 +129,8 @@ fn module(tokens: &[Token], at: &mut usize) -> Result<LoginModule, String> {
 fn word(tokens: &[Token], at: &mut usize, what: &str) -> Result<String, String> {
     let found = match tokens.get(*at) {
         Some(Token::Word(word)) => word.clone(),
-        Some(Token::Sign(sign)) => return Err(format!("`{sign}` stands where {what} is expected")),
-        None => return Err(format!("it ends where {what} is expected")),
+        Some(Token::Sign(sign)) => return Err(format!("expected {what}, found `{sign}`")),
+        None => return Err(format!("expected {what}, found the end of the input")),
     };
     *at += 1;
     Ok(found)
@@ -141,10 +142,10 @@ fn sign(tokens: &[Token], at: &mut usize, sign: char) -> Result<(), String> {
             *at += 1;
             Ok(())
         }
-        Some(Token::Sign(found)) => Err(format!("`{found}` stands where `{sign}` is expected")),
-        // A value is not repeated: it may be a password.
-        Some(Token::Word(_)) => Err(format!("a word stands where `{sign}` is expected")),
-        None => Err(format!("it ends where `{sign}` is expected")),
+        Some(Token::Sign(found)) => Err(format!("expected `{sign}`, found `{found}`")),
+        // Do not print the word, because it may be a password.
+        Some(Token::Word(_)) => Err(format!("expected `{sign}`, found a word")),
+        None => Err(format!("expected `{sign}`, found the end of the input")),
     }
 }
 
@@ -196,7 +197,7 @@ fn is_word(c: char) -> bool {
     !c.is_whitespace() && !matches!(c, '{' | '}' | ';' | '=' | '"' | '\'')
 }
 
-/// What stands after a backslash, as `java.io.StreamTokenizer` reads it.
+/// Reads the escape sequence after a backslash, as `java.io.StreamTokenizer` does.
 fn escaped(chars: &mut std::iter::Peekable<std::str::Chars<'_>>) -> char {
     match chars.next() {
         Some('n') => '\n',
@@ -244,7 +245,7 @@ mod tests {
     }
 
     #[test]
-    fn options_for_java_name_the_file() {
+    fn finds_the_jaas_file_in_java_options() {
         let name = "-Djava.security.auth.login.config";
         assert_eq!(file_of(&format!("-Xmx1g {name}=/a {name}='/b' -x")), Some("/b"));
         assert_eq!(file_of("-Xmx1g"), None);
@@ -268,15 +269,15 @@ mod tests {
     }
 
     #[test]
-    fn what_is_wrong_is_said_without_the_password() {
+    fn syntax_errors_do_not_reveal_the_password() {
         for (text, said) in [
-            ("", "it names no login module"),
-            ("A", "it ends where a control flag is expected"),
-            ("A maybe;", "`maybe` is none of required, requisite, sufficient, optional"),
-            ("A required x", "it ends where `=` is expected"),
+            ("", "no login module is specified"),
+            ("A", "expected a control flag, found the end of the input"),
+            ("A maybe;", "invalid control flag `maybe`: expected required, requisite, sufficient or optional"),
+            ("A required x", "expected `=`, found the end of the input"),
             ("A required x=\"y", "a quote is not closed"),
-            ("A required password=\"s\" \"t\" \"secret\";", "a word stands where `=` is expected"),
-            ("A required x=y", "it ends where an option, or `;` at the end is expected"),
+            ("A required password=\"s\" \"t\" \"secret\";", "expected `=`, found a word"),
+            ("A required x=y", "expected an option or a final `;`, found the end of the input"),
         ] {
             assert_eq!(parse_setting(text).unwrap_err(), said);
         }

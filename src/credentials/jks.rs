@@ -1,4 +1,4 @@
-//! Java's own key store format, as keytool writes it with `-storetype JKS`.
+//! The JKS keystore format, as written by `keytool -storetype JKS`.
 
 use ring::digest::{Context, SHA1_FOR_LEGACY_USE_ONLY as SHA1};
 
@@ -8,9 +8,9 @@ use super::pbe::PbeError;
 
 /// The first bytes of a store.
 pub const MAGIC: [u8; 4] = [0xfe, 0xed, 0xfe, 0xed];
-/// Bytes of a SHA-1.
+/// Length of a SHA-1 digest, in bytes.
 const DIGEST: usize = 20;
-/// 1.3.6.1.4.1.42.2.17.1.1: Sun's way to hide a key.
+/// 1.3.6.1.4.1.42.2.17.1.1: Sun's proprietary key protection algorithm.
 const KEY_PROTECTOR: &[u8] = &[0x2b, 0x06, 0x01, 0x04, 0x01, 0x2a, 0x02, 0x11, 0x01, 0x01];
 
 struct Input<'a>(&'a [u8]);
@@ -44,7 +44,7 @@ impl<'a> Input<'a> {
     }
 }
 
-/// Reads a store. Without a password its check sum is not looked at, as Java does it.
+/// Reads a store. As in Java, the checksum is not verified if there is no password.
 pub fn read(bytes: &[u8], password: Option<&str>, keys: Keys<'_>) -> Result<Store, PbeError> {
     let end = bytes.len().checked_sub(DIGEST).ok_or(Damaged)?;
     let (data, sum) = bytes.split_at(end);
@@ -83,7 +83,7 @@ pub fn read(bytes: &[u8], password: Option<&str>, keys: Keys<'_>) -> Result<Stor
     Ok(store)
 }
 
-/// The key is covered by a chain of hashes that begins with a salt; a hash of the key itself follows it.
+/// Decrypts a key. It is XORed with a chain of hashes that starts from a salt, and followed by a hash of the plain key.
 fn uncover(info: &[u8], password: &str) -> Result<Vec<u8>, PbeError> {
     let mut info = Der::new(info).enter(tag::SEQUENCE)?;
     if info.enter(tag::SEQUENCE)?.take(tag::OID)? != KEY_PROTECTOR {

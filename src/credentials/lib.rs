@@ -1,8 +1,9 @@
-//! What both ends of a secured connection need: certificates and keys in the stores that Java uses, and logins.
+//! Credentials for both ends of a secure connection: keystores, truststores and SASL mechanisms.
 //!
-//! `store` finds what the settings name, in `pem`, `pkcs12` or `jks`, over `der` and `pbe`; `listener_tls` makes of it what a
-//! listener speaks. `jaas` reads who logs in and who may; `scram` is the client's side of SCRAM, `scram_server` and `plain` are
-//! the server's. `oauth` judges tokens of identity providers, `aws` signs as Amazon's brokers want it.
+//! `store` loads the configured stores in `pem`, `pkcs12` or `jks` format, using `der` and `pbe`. `listener_tls` builds
+//! a listener's TLS config from them. `jaas` parses JAAS configurations. `scram` is the client side of SCRAM, and
+//! `scram_server` and `plain` are the server sides of SCRAM and PLAIN. `oauth` validates tokens from identity
+//! providers, and `aws` signs requests for Amazon MSK.
 
 pub mod aws;
 mod ber;

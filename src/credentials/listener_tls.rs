@@ -1,4 +1,4 @@
-//! TLS as a listener speaks it: its key and certificate, whose certificates it asks for, and who their owners are.
+//! A listener's TLS configuration: its key and certificate, client authentication, and principal mapping.
 
 use std::sync::Arc;
 
@@ -15,7 +15,7 @@ use super::store::{self, StoreError};
 use super::tls::{self, KeyManager, Role, TrustManager};
 use logbus_model::{Principal, Properties};
 
-/// The settings that [`ListenerTls::new`] reads, beside `security.protocol`.
+/// The configs that [`ListenerTls::new`] reads, in addition to `security.protocol`.
 pub const LISTENER_SETTINGS: [&str; 14] = [
     "ssl.client.auth",
     "ssl.keystore.location",
@@ -33,25 +33,25 @@ pub const LISTENER_SETTINGS: [&str; 14] = [
     "ssl.principal.mapping.rules",
 ];
 
-/// What one listener speaks TLS with. It never changes: another one takes its place.
+/// The TLS configuration of one listener. It is immutable: a reload replaces it.
 #[derive(Clone, Debug)]
 pub struct ListenerTls {
-    /// For new connections.
+    /// The config for new connections.
     pub config: Arc<ServerConfig>,
     /// The listener's own certificate.
     pub certificate: Certificate,
-    /// Its owner, as Java prints the name.
+    /// The certificate's subject, in Java's format.
     pub subject: String,
     mapping: PrincipalMapping,
-    /// Whether clients say who they are by SASL.
+    /// Whether clients authenticate with SASL.
     has_login: bool,
 }
 
 impl ListenerTls {
-    /// Takes the `ssl.*` settings of a listener.
+    /// Reads the `ssl.*` configs of a listener.
     ///
     /// # Errors
-    /// What cannot be used, in a sentence that names setting and file.
+    /// A message that names the unusable config and file.
     pub fn new(properties: &Properties) -> Result<ListenerTls, StoreError> {
         let get = |name: &str| properties.get(name).map(str::trim).filter(|text| !text.is_empty());
         let provider = protocols::provider(get("ssl.cipher.suites").unwrap_or_default())?;
@@ -59,11 +59,7 @@ impl ListenerTls {
         let named = if get("ssl.keystore.location").is_some() { "ssl.keystore.location" } else { "ssl.keystore.key" };
         let of_key = |why: &dyn std::fmt::Display| StoreError(format!("{named}: {why}"));
         let keys = KeyManager::from_properties(properties, Role::Server).map_err(|error| of_key(&error))?.ok_or_else(
-            || {
-                StoreError(
-                    "ssl.keystore.location is not set: TLS needs a key, and the certificate that goes with it".into(),
-                )
-            },
+            || StoreError("ssl.keystore.location is not set: TLS requires a private key and its certificate".into()),
         )?;
         let own = keys.default_certificate();
         let certificate = Certificate::parse(own).map_err(|error| of_key(&error))?;
@@ -71,26 +67,29 @@ impl ListenerTls {
         let mapping = get("ssl.principal.mapping.rules").unwrap_or_default();
         let mapping = PrincipalMapping::parse(mapping)
             .map_err(|error| StoreError(format!("ssl.principal.mapping.rules: {error}")))?;
-        let builder = ServerConfig::builder_with_provider(provider)
-            .with_protocol_versions(&versions)
-            .map_err(|error| StoreError(format!("ssl.enabled.protocols and ssl.cipher.suites do not fit: {error}")))?;
+        let builder =
+            ServerConfig::builder_with_provider(provider).with_protocol_versions(&versions).map_err(|error| {
+                StoreError(format!("ssl.enabled.protocols and ssl.cipher.suites are incompatible: {error}"))
+            })?;
         let builder = match asked_of_clients(properties)? {
             Some(verifier) => builder.with_client_cert_verifier(verifier),
             None => builder.with_no_client_auth(),
         };
         let mut config = builder.with_cert_resolver(Arc::new(keys));
-        // Clients of Kafka stay connected: what would let them come back cheaper is memory, and outlives its certificate.
+        // Kafka clients keep their connections open. Session tickets would only cost memory, and would outlive the
+        // certificate.
         config.send_tls13_tickets = 0;
-        // Where the kernel seals what goes out, it needs the keys.
+        // Kernel TLS needs the session keys to encrypt outgoing data.
         config.enable_secret_extraction = true;
         let has_login = get("security.protocol") == Some("SASL_SSL");
         Ok(ListenerTls { config: Arc::new(config), certificate, subject, mapping, has_login })
     }
 
-    /// Who a client is by its certificate; nobody in particular without one, and before a login.
+    /// Returns a client's principal from its certificate. It is anonymous if there is no certificate, or if SASL
+    /// authentication is still to follow.
     ///
     /// # Errors
-    /// When no rule of `ssl.principal.mapping.rules` applies to it.
+    /// If no rule in `ssl.principal.mapping.rules` matches.
     pub fn principal(&self, certificate: Option<&[u8]>) -> Result<Principal, StoreError> {
         match certificate.filter(|_| !self.has_login) {
             Some(certificate) => self.owner(certificate),
@@ -98,28 +97,29 @@ impl ListenerTls {
         }
     }
 
-    /// Who a certificate belongs to, also where there are other logins.
+    /// Returns the principal of a certificate, even if the listener uses SASL.
     ///
     /// # Errors
-    /// As [`ListenerTls::principal`].
+    /// See [`ListenerTls::principal`].
     pub fn owner(&self, certificate: &[u8]) -> Result<Principal, StoreError> {
         let name = distinguished_name::subject(certificate)
-            .map_err(|error| StoreError(format!("the client's certificate: {error}")))?;
+            .map_err(|error| StoreError(format!("cannot parse the client's certificate: {error}")))?;
         match self.mapping.apply(&name) {
             Some(name) => Ok(Principal { kind: "User".to_owned(), name }),
-            None => Err(StoreError(format!("no rule of ssl.principal.mapping.rules applies to {name}"))),
+            None => Err(StoreError(format!("no rule in ssl.principal.mapping.rules matches {name}"))),
         }
     }
 
-    /// Whether this may take the place of `before` while clients rely on that: they may know the broker by the names in its
+    /// Checks that this config can replace `before` on a running listener. Clients may rely on the names in the old
     /// certificate (`SslFactory.CertificateEntries.ensureCompatible`).
     ///
     /// # Errors
-    /// Which names differ that may not.
+    /// A message with the names that must not change.
     pub fn may_follow(&self, before: &ListenerTls, other_dn: bool, other_san: bool) -> Result<(), StoreError> {
         if !other_dn && !self.subject.eq_ignore_ascii_case(&before.subject) {
             return Err(StoreError(format!(
-                "the new certificate is that of {}, the old one that of {}; ssl.allow.dn.changes=true would take it",
+                "the new certificate has the subject {}, but the old one has {}; set ssl.allow.dn.changes=true to \
+                 allow this",
                 self.subject, before.subject
             )));
         }
@@ -128,7 +128,8 @@ impl ListenerTls {
             && old.ip_addresses.iter().all(|address| new.ip_addresses.contains(address));
         if !other_san && !has_all {
             return Err(StoreError(format!(
-                "the new certificate is for {}, the old one for {}; ssl.allow.san.changes=true would take it",
+                "the new certificate is for {}, but the old one is for {}; set ssl.allow.san.changes=true to allow \
+                 this",
                 new.names(),
                 old.names()
             )));
@@ -137,7 +138,7 @@ impl ListenerTls {
     }
 }
 
-/// `ssl.client.auth`: what becomes of the certificates of clients; nothing where they are not asked for any.
+/// Returns the client certificate verifier for `ssl.client.auth`, or `None` if no certificates are requested.
 fn asked_of_clients(properties: &Properties) -> Result<Option<Arc<dyn ClientCertVerifier>>, StoreError> {
     let asked = properties.get("ssl.client.auth").map_or("none", str::trim);
     if !["required", "requested"].contains(&asked) {
@@ -146,13 +147,16 @@ fn asked_of_clients(properties: &Properties) -> Result<Option<Arc<dyn ClientCert
     let trusted =
         store::trusted(properties).map_err(|error| StoreError(format!("ssl.truststore.location: {error}")))?;
     let trusted = trusted.ok_or_else(|| {
-        StoreError(format!("ssl.client.auth={asked} needs ssl.truststore.location: who signs clients' certificates"))
+        StoreError(format!(
+            "ssl.client.auth={asked} requires ssl.truststore.location, with the CAs that sign client certificates"
+        ))
     })?;
     let trust = TrustManager::new(trusted).map_err(|error| StoreError(format!("ssl.truststore.location: {error}")))?;
     Ok(Some(Arc::new(Clients { trust, is_required: asked == "required" })))
 }
 
-/// Judges clients' certificates as Java does: one that stands in the trust store is trusted as it is, any other by its chain.
+/// Verifies client certificates as Java does: a certificate in the truststore is trusted directly, and any other
+/// through its chain.
 #[derive(Debug)]
 struct Clients {
     trust: TrustManager,
@@ -218,7 +222,7 @@ mod tests {
     }
 
     #[test]
-    fn a_listener_has_a_certificate_and_knows_clients_by_theirs() {
+    fn maps_client_certificates_to_principals() {
         let rule = "RULE:^CN=([^,]+),O=Test$/$1/U";
         let key = [("ssl.keystore.location", "broker.p12"), ("ssl.principal.mapping.rules", rule)];
         let own = tls(&key).unwrap();
@@ -235,19 +239,19 @@ mod tests {
     }
 
     #[test]
-    fn what_cannot_be_used_is_named_with_its_setting() {
+    fn errors_name_the_config() {
         let key = ("ssl.keystore.location", "broker.p12");
         for (pairs, said) in [
             (&[][..], "ssl.keystore.location is not set"),
             (&[("ssl.keystore.location", "none.p12")], "none.p12: no such file"),
-            (&[("ssl.keystore.location", "trust.p12")], "trust.p12 holds no private key"),
-            (&[key, ("ssl.client.auth", "required")], "ssl.client.auth=required needs ssl.truststore.location"),
+            (&[("ssl.keystore.location", "trust.p12")], "trust.p12 contains no private key"),
+            (&[key, ("ssl.client.auth", "required")], "ssl.client.auth=required requires ssl.truststore.location"),
             (
                 &[key, ("ssl.client.auth", "requested"), ("ssl.truststore.location", "none.jks")],
                 "ssl.truststore.location: cannot read",
             ),
             (&[key, ("ssl.principal.mapping.rules", "RULE:x")], "ssl.principal.mapping.rules: Invalid rule"),
-            (&[key, ("ssl.enabled.protocols", "TLSv1")], "ssl.enabled.protocols=TLSv1 leaves neither"),
+            (&[key, ("ssl.enabled.protocols", "TLSv1")], "ssl.enabled.protocols=TLSv1 enables neither"),
         ] {
             let error = tls(pairs).unwrap_err();
             assert!(error.contains(said), "{error}");

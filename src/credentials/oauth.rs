@@ -1,10 +1,9 @@
-//! OAUTHBEARER: tokens of identity providers (RFC 6749, 7515, 7517, 7519, 7523), as Kafka's client asks for them and its
-//! broker checks them.
+//! OAUTHBEARER tokens from identity providers (RFC 6749, 7515, 7517, 7519, 7523), requested and validated as in Kafka.
 //!
-//! Who logs in: [`request`] is what a token endpoint is asked and answers, [`Assertion`] what a client signs for it, and
-//! [`Renewal`] says when a token is to be followed by the next. Who is logged in to: [`TokenChecker`] holds the provider's
-//! [`KeySet`] and judges tokens by [`TokenRules`], and [`KeyKeeper`] decides when the keys are fetched anew. Nothing here
-//! speaks to the network.
+//! For clients, [`request`] builds token requests and parses their responses, [`Assertion`] signs client assertions,
+//! and [`Renewal`] decides when to refresh a token. For brokers, [`TokenChecker`] holds the provider's [`KeySet`] and
+//! validates tokens by [`TokenRules`], and [`KeyRefreshSchedule`] decides when to refetch the keys. This module never
+//! uses the network.
 
 mod assertion;
 mod bearer;

@@ -1,4 +1,4 @@
-//! Decrypting what a password protects: the schemes of PKCS5 and PKCS12.
+//! Password-based decryption, with the schemes of PKCS5 and PKCS12.
 
 use std::num::NonZeroU32;
 
@@ -8,24 +8,26 @@ use ring::{digest, hmac, pbkdf2};
 
 use super::der::{Damaged, Der, number, tag};
 
-/// The most rounds of key derivation that are carried out: a store can ask for more than anybody would wait for.
+/// Maximum number of key derivation iterations. Without a limit, a store could make loading take arbitrarily long.
 const MAX_ITERATIONS: u32 = 10_000_000;
 
-/// Why something could not be decrypted.
+/// A decryption error.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum PbeError {
-    /// Not the format.
+    /// The data is malformed.
     #[error(transparent)]
     Damaged(#[from] Damaged),
-    /// The password does not open it.
+    /// The password is wrong.
     #[error("the password is wrong")]
     Password,
-    /// An algorithm that is not spoken here.
-    #[error("it is encrypted with {0}, which is not supported; `keytool -importkeystore` of a newer JDK rewrites it")]
+    /// The algorithm is not supported.
+    #[error(
+        "it is encrypted with {0}, which is not supported; convert it with `keytool -importkeystore` from a newer JDK"
+    )]
     Algorithm(&'static str),
 }
 
-/// Decrypts `data` by an `AlgorithmIdentifier`, given as the elements inside it.
+/// Decrypts `data`. `algorithm` reads the contents of its `AlgorithmIdentifier`.
 pub fn decrypt(mut algorithm: Der<'_>, password: &str, data: &[u8]) -> Result<Vec<u8>, PbeError> {
     match algorithm.take(tag::OID)? {
         // PBES2
@@ -55,7 +57,7 @@ pub fn decrypt_key(der: &[u8], password: &str) -> Result<Vec<u8>, PbeError> {
     let mut info = Der::new(der).enter(tag::SEQUENCE)?;
     let algorithm = info.enter(tag::SEQUENCE)?;
     let key = decrypt(algorithm, password, info.take(tag::OCTETS)?)?;
-    // Padding alone lets one wrong password in 256 pass.
+    // The padding check alone would accept one wrong password in 256.
     Der::new(&key).enter(tag::SEQUENCE).map_err(|_| PbeError::Password)?;
     Ok(key)
 }
@@ -123,7 +125,7 @@ fn rc2_cbc(key: &[u8], iv: &[u8], data: &[u8]) -> Result<Vec<u8>, PbeError> {
         .map_err(|_| PbeError::Password)
 }
 
-/// Checks the `MacData` of a PKCS12 store over its content.
+/// Verifies the `MacData` of a PKCS12 store against its content.
 pub fn check_mac(mut mac: Der<'_>, password: &str, content: &[u8]) -> Result<(), PbeError> {
     let mut info = mac.enter(tag::SEQUENCE)?;
     let (hash, algorithm) = match info.enter(tag::SEQUENCE)?.take(tag::OID)? {
@@ -131,7 +133,7 @@ pub fn check_mac(mut mac: Der<'_>, password: &str, content: &[u8]) -> Result<(),
         [0x60, 0x86, 0x48, 0x01, 0x65, 0x03, 0x04, 0x02, 0x01] => (&digest::SHA256, hmac::HMAC_SHA256),
         [0x60, 0x86, 0x48, 0x01, 0x65, 0x03, 0x04, 0x02, 0x02] => (&digest::SHA384, hmac::HMAC_SHA384),
         [0x60, 0x86, 0x48, 0x01, 0x65, 0x03, 0x04, 0x02, 0x03] => (&digest::SHA512, hmac::HMAC_SHA512),
-        _ => return Err(PbeError::Algorithm("an unknown hash in its check sum")),
+        _ => return Err(PbeError::Algorithm("an unknown hash in its MAC")),
     };
     let expected = info.take(tag::OCTETS)?;
     let salt = mac.take(tag::OCTETS)?;
@@ -140,7 +142,7 @@ pub fn check_mac(mut mac: Der<'_>, password: &str, content: &[u8]) -> Result<(),
     hmac::verify(&hmac::Key::new(algorithm, &key), content, expected).map_err(|_| PbeError::Password)
 }
 
-/// The key derivation of PKCS12 (RFC 7292, appendix B.2); `id` says what the key is for.
+/// Derives a key as in PKCS12 (RFC 7292, appendix B.2). `id` selects the key's purpose.
 fn pkcs12_key(
     hash: &'static digest::Algorithm,
     id: u8,

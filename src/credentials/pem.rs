@@ -1,12 +1,13 @@
-//! PEM: blocks of base64 between `-----BEGIN X-----` and `-----END X-----`, in a file or in a setting.
+//! PEM: base64 blocks between `-----BEGIN X-----` and `-----END X-----`, in a file or a config value.
 
 use super::der::Damaged;
 use logbus_model::base64_decode;
 
-/// The blocks of a text with their labels. Blanks count for nothing inside, as a setting may hold all on one line.
+/// Returns the label and content of each block. Whitespace inside a block is ignored, because a config value may have
+/// everything on one line.
 ///
 /// # Errors
-/// When one is cut off, or is not base64.
+/// If a block is truncated or is not base64.
 pub fn blocks(text: &str) -> Result<Vec<(String, Vec<u8>)>, Damaged> {
     let mut found = Vec::new();
     let mut rest = text;

@@ -10,7 +10,7 @@ const ENCRYPTED_DATA: &[u8] = &[0x2a, 0x86, 0x48, 0x86, 0xf7, 0x0d, 0x01, 0x07, 
 /// `pkcs-12 bagtypes`; the last byte is the kind.
 const BAG: &[u8] = &[0x2a, 0x86, 0x48, 0x86, 0xf7, 0x0d, 0x01, 0x0c, 0x0a, 0x01];
 const LOCAL_KEY_ID: &[u8] = &[0x2a, 0x86, 0x48, 0x86, 0xf7, 0x0d, 0x01, 0x09, 0x15];
-/// Oracle's mark of a certificate that is trusted, rather than part of somebody's chain.
+/// Oracle's attribute that marks a certificate as trusted, as opposed to part of a key's chain.
 const TRUSTED: &[u8] = &[0x60, 0x86, 0x48, 0x01, 0x86, 0xf9, 0x66, 0xad, 0xca, 0x7b, 0x01, 0x01];
 
 #[derive(Default)]
@@ -19,7 +19,7 @@ struct Bags {
     certificates: Vec<(Vec<u8>, Option<Vec<u8>>, bool)>,
 }
 
-/// Reads a store. Without a password its check sum is not looked at, as Java does it.
+/// Reads a store. As in Java, the MAC is not verified if there is no password.
 pub fn read(bytes: &[u8], password: Option<&str>, keys: Keys<'_>) -> Result<Store, PbeError> {
     let bytes = ber::to_der(bytes)?;
     let mut pfx = Der::new(&bytes).enter(tag::SEQUENCE)?;
@@ -97,7 +97,7 @@ fn collect(contents: &[u8], key_password: Option<&str>, bags: &mut Bags, depth: 
                 let der = certificate.enter(tag::CONTEXT_0)?.take(tag::OCTETS)?;
                 bags.certificates.push((der.to_vec(), id, trusted));
             }
-            // Bags in bags; no tool nests them deeper than once.
+            // Nested bags. No tool nests them more than one level deep.
             6 if depth < 4 => collect(value, key_password, bags, depth + 1)?,
             6 => return Err(Damaged.into()),
             _ => {}
@@ -106,7 +106,8 @@ fn collect(contents: &[u8], key_password: Option<&str>, bags: &mut Bags, depth: 
     Ok(())
 }
 
-/// A key's own certificate is the one with its id; the rest of the chain follows from who signed whom.
+/// Builds the store. A key's certificate is the one with the same id, and the rest of its chain follows the issuer
+/// names.
 fn sort(bags: Bags) -> Store {
     let mut store = Store::default();
     let all: Vec<Vec<u8>> = bags.certificates.iter().map(|(der, ..)| der.clone()).collect();

@@ -1,4 +1,4 @@
-//! The server's side of PLAIN (RFC 4616): names and passwords, as a listener's settings have them.
+//! The server side of SASL/PLAIN (RFC 4616), with the usernames and passwords from a listener's config.
 
 use std::collections::BTreeMap;
 
@@ -8,22 +8,23 @@ use logbus_model::ScramMechanism;
 
 /// The users of a listener.
 pub struct PlainUsers {
-    /// Of this process alone. Passwords are compared by what it makes of them, which tells nobody how much of one was right.
+    /// A random per-process key. Passwords are compared by their HMAC, so timing does not reveal how much of a password
+    /// was right.
     key: [u8; 32],
     digests: BTreeMap<String, Vec<u8>>,
 }
 
-/// Why somebody is not let in.
+/// A PLAIN authentication failure.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PlainRefusal {
-    /// What he is told: Kafka's words.
+    /// Kafka's message for the client.
     pub text: String,
-    /// The user he wanted to be, if there is one of that name. Another name may be a password in the wrong place.
+    /// The username, if that user exists. An unknown name is omitted, because it may be a password in the wrong field.
     pub user: Option<String>,
 }
 
 impl PlainUsers {
-    /// Users with their passwords; `None` when the system gives no random bytes.
+    /// Creates the table from usernames and passwords. Returns `None` if the system cannot supply random bytes.
     pub fn new<'a>(users: impl IntoIterator<Item = (&'a str, &'a str)>) -> Option<PlainUsers> {
         let mut key = [0; 32];
         ring::rand::SystemRandom::new().fill(&mut key).ok()?;
@@ -31,10 +32,10 @@ impl PlainUsers {
         Some(PlainUsers { key, digests })
     }
 
-    /// Reads a client's message, and gives the user that it proves.
+    /// Verifies a client's message and returns the authenticated username.
     ///
     /// # Errors
-    /// [`PlainRefusal`], as `PlainSaslServer` words it.
+    /// [`PlainRefusal`], with the message of Kafka's `PlainSaslServer`.
     pub fn check(&self, message: &[u8]) -> Result<String, PlainRefusal> {
         self.check_by(message, |password| digest(&self.key, password))
     }
@@ -52,7 +53,7 @@ impl PlainUsers {
         if password.is_empty() {
             return Err(refused("Authentication failed: password not specified"));
         }
-        // Whether or not there is such a user, one digest is made and one is compared.
+        // Compute and compare one digest whether or not the user exists.
         let given = digest(password);
         let known = self.digests.get(user);
         let is_right = given == *known.unwrap_or(&Vec::new());
@@ -82,13 +83,13 @@ mod tests {
     }
 
     #[test]
-    fn the_right_password_lets_a_user_in() {
+    fn accepts_the_right_password() {
         assert_eq!(told("\0alice\0secret"), Ok("alice".to_owned()));
         assert_eq!(told("bob\0bob\0s3"), Ok("bob".to_owned()));
     }
 
     #[test]
-    fn a_wrong_password_costs_the_same_work_as_a_name_that_nobody_has() {
+    fn unknown_users_and_wrong_passwords_take_the_same_work() {
         let users = PlainUsers::new([("alice", "secret"), ("bob", "s3")]).unwrap();
         for message in ["\0alice\0guess", "\0eve\0guess", "\0alice\0secret"] {
             let digested = std::cell::RefCell::new(Vec::new());
@@ -101,7 +102,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_wrong_is_said_as_kafka_says_it() {
+    fn errors_match_kafkas_messages() {
         let wrong = "Authentication failed: Invalid username or password";
         for (message, text, user) in [
             ("\0alice\0s3", wrong, Some("alice")),

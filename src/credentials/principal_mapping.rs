@@ -1,12 +1,12 @@
-//! `ssl.principal.mapping.rules`: from the distinguished name of a certificate to the name of a user (KIP-371,
+//! `ssl.principal.mapping.rules`, which map a certificate's distinguished name to a username (KIP-371,
 //! `SslPrincipalMapper.java`).
 
 use fancy_regex::{Captures, Regex};
 
-/// A rule, as Kafka takes a list of them apart.
+/// The pattern with which Kafka splits a list of rules.
 const RULE: &str = r"(DEFAULT)|RULE:((?:\\.|[^\\/])*)/((?:\\.|[^\\/])*)/([LU]?).*?|.*?";
 
-/// The rules in their order: the first that applies counts.
+/// An ordered list of rules. The first rule that matches is used.
 #[derive(Clone, Debug)]
 pub struct PrincipalMapping {
     rules: Vec<Rule>,
@@ -14,12 +14,12 @@ pub struct PrincipalMapping {
 
 #[derive(Clone, Debug)]
 enum Rule {
-    /// The name as it is.
+    /// Keeps the name unchanged.
     Default,
     Replace(Box<Replacement>),
 }
 
-/// `whole` says whether it applies; then everything that `pattern` finds is replaced.
+/// A rule that applies if `whole` matches, and then replaces every match of `pattern`.
 #[derive(Clone, Debug)]
 struct Replacement {
     whole: Regex,
@@ -44,10 +44,10 @@ enum Part {
 }
 
 impl PrincipalMapping {
-    /// Reads the setting.
+    /// Parses the config value.
     ///
     /// # Errors
-    /// What is wrong with a rule. Kafka finds some of it only when a client comes.
+    /// A description of the invalid rule. Kafka detects some of these only when a client connects.
     pub fn parse(text: &str) -> Result<PrincipalMapping, String> {
         let regex = |text: &str| Regex::new(text).map_err(|error| error.to_string());
         let splitter = regex(&format!(r"\s*((?:{RULE}))\s*(?:,\s*|$)"))?;
@@ -79,7 +79,7 @@ impl PrincipalMapping {
         Ok(PrincipalMapping { rules })
     }
 
-    /// The user's name; `None` when no rule applies to the certificate's, and nobody may come in with it.
+    /// Returns the username, or `None` if no rule matches, in which case authentication must fail.
     pub fn apply(&self, distinguished: &str) -> Option<String> {
         self.rules.iter().find_map(|rule| rule.apply(distinguished))
     }
@@ -114,7 +114,7 @@ impl Rule {
     }
 }
 
-/// Every match, as Java finds them: also an empty one right behind another.
+/// Returns all matches as Java finds them, including an empty match directly after another match.
 fn matches<'t>(pattern: &Regex, text: &'t str) -> Result<Vec<Captures<'t, str>>, String> {
     let (mut found, mut from) = (Vec::new(), 0);
     while from <= text.len() {
@@ -129,7 +129,8 @@ fn matches<'t>(pattern: &Regex, text: &'t str) -> Result<Vec<Captures<'t, str>>,
     Ok(found)
 }
 
-/// A replacement as `Matcher.appendReplacement` reads it. `$7` stands for itself where there are groups, but not so many.
+/// Parses a replacement as `Matcher.appendReplacement` does. `$7` is literal text if the pattern has groups, but fewer
+/// than seven.
 fn replacement_parts(text: &str, pattern: &Regex) -> Result<Vec<Part>, String> {
     let groups = pattern.captures_len() - 1;
     let mut parts = Vec::new();
@@ -194,7 +195,7 @@ mod tests {
         PrincipalMapping::parse(rules).unwrap_or_else(|error| panic!("{rules}: {error}")).apply(name)
     }
 
-    /// What `SslPrincipalMapper` of Kafka 4.4 gives.
+    /// The expected values come from `SslPrincipalMapper` in Kafka 4.4.
     #[test]
     fn names_are_mapped_as_kafka_maps_them() {
         const THREE: &str = "RULE:^CN=(.*?),OU=ServiceUsers.*$/$1/ , \
@@ -227,7 +228,7 @@ mod tests {
     }
 
     #[test]
-    fn a_rule_that_is_none_is_refused_in_kafkas_words() {
+    fn rejects_invalid_rules_with_kafkas_messages() {
         for (rules, said) in [
             ("DEFAULTX", "Invalid rule: `DEFAULTX`, unmatched substring: `X`"),
             ("DEFAULT,abc", "Invalid rule: `abc`, unmatched substring: `abc`"),

@@ -1,4 +1,4 @@
-//! What `ssl.enabled.protocols` and `ssl.cipher.suites` leave of TLS.
+//! The TLS versions and cipher suites that `ssl.enabled.protocols` and `ssl.cipher.suites` enable.
 
 use std::sync::Arc;
 
@@ -8,17 +8,17 @@ use rustls::version::{TLS12, TLS13};
 
 use super::store::StoreError;
 
-/// The versions that a list of `ssl.enabled.protocols` allows.
+/// Returns the TLS versions in an `ssl.enabled.protocols` list.
 ///
 /// # Errors
-/// For a name that is none, and when nothing is left.
+/// If a name is unknown or no supported version is listed.
 pub fn versions(list: &str) -> Result<Vec<&'static SupportedProtocolVersion>, StoreError> {
     let mut versions = Vec::new();
     for name in list.split(',').map(str::trim).filter(|name| !name.is_empty()) {
         match name {
             "TLSv1.3" => versions.push(&TLS13),
             "TLSv1.2" => versions.push(&TLS12),
-            // Broken since years; Java refuses them by default too.
+            // These are insecure, and Java also disables them by default.
             "TLSv1.1" | "TLSv1" => {}
             other => {
                 return Err(StoreError(format!("ssl.enabled.protocols: {other} is neither TLSv1.2 nor TLSv1.3")));
@@ -26,15 +26,15 @@ pub fn versions(list: &str) -> Result<Vec<&'static SupportedProtocolVersion>, St
         }
     }
     if versions.is_empty() {
-        return Err(StoreError(format!("ssl.enabled.protocols={list} leaves neither TLSv1.2 nor TLSv1.3")));
+        return Err(StoreError(format!("ssl.enabled.protocols={list} enables neither TLSv1.2 nor TLSv1.3")));
     }
     Ok(versions)
 }
 
-/// The algorithms, with the cipher suites that `ssl.cipher.suites` allows; all of them when it is empty.
+/// Returns the crypto provider with the cipher suites in `ssl.cipher.suites`, or with all of them if that is empty.
 ///
 /// # Errors
-/// When none of the names is one that is served.
+/// If none of the listed suites is supported.
 pub fn provider(cipher_suites: &str) -> Result<Arc<CryptoProvider>, StoreError> {
     let mut provider = crate::tls::provider();
     let names: Vec<&str> = cipher_suites.split(',').map(str::trim).filter(|name| !name.is_empty()).collect();
@@ -44,7 +44,9 @@ pub fn provider(cipher_suites: &str) -> Result<Arc<CryptoProvider>, StoreError> 
         provider.cipher_suites.retain(|suite| names.contains(&java_name(suite).as_str()));
         if provider.cipher_suites.is_empty() {
             let known = known.join(", ");
-            return Err(StoreError(format!("ssl.cipher.suites={cipher_suites} has none of those there are: {known}")));
+            return Err(StoreError(format!(
+                "ssl.cipher.suites={cipher_suites} contains no supported cipher suite; choose from {known}"
+            )));
         }
     }
     Ok(Arc::new(provider))
@@ -55,10 +57,10 @@ mod tests {
     use super::*;
 
     #[test]
-    fn old_versions_are_passed_over_and_unknown_ones_refused() {
+    fn ignores_old_versions_and_rejects_unknown_ones() {
         let count = |list: &str| versions(list).map(|versions| versions.len()).map_err(|error| error.0);
         assert_eq!((count("TLSv1.2,TLSv1.3"), count("TLSv1.1, TLSv1.2")), (Ok(2), Ok(1)));
-        assert!(count("TLSv1,TLSv1.1").unwrap_err().contains("leaves neither"));
+        assert!(count("TLSv1,TLSv1.1").unwrap_err().contains("enables neither"));
         assert!(count("SSLv3").unwrap_err().contains("SSLv3 is neither"));
     }
 

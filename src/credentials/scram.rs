@@ -1,10 +1,10 @@
-//! The client's side of SCRAM (RFC 5802).
+//! The client side of SCRAM (RFC 5802).
 
 use ring::rand::SecureRandom as _;
 
 use logbus_model::{ScramMechanism, base64_decode, base64_encode};
 
-/// An exchange under way.
+/// The client's state in a SCRAM exchange.
 pub struct Scram {
     mechanism: ScramMechanism,
     password: String,
@@ -14,7 +14,7 @@ pub struct Scram {
 }
 
 impl Scram {
-    /// Begins; `extensions` go with the first message.
+    /// Starts an exchange. `extensions` are sent in the first message.
     pub fn new(mechanism: ScramMechanism, user: &str, password: &str, extensions: &[(&str, &str)]) -> Option<Scram> {
         let mut raw = [0; 24];
         ring::rand::SystemRandom::new().fill(&mut raw).ok()?;
@@ -37,33 +37,35 @@ impl Scram {
         Scram { mechanism, password, nonce: nonce.to_owned(), first_bare, server_signature: Vec::new() }
     }
 
-    /// The first message.
+    /// Returns the client-first message.
     pub fn first(&self) -> Vec<u8> {
         format!("n,,{}", self.first_bare).into_bytes()
     }
 
-    /// The proof, for the server's first message.
+    /// Returns the client-final message, with the proof, for the server-first message.
     ///
     /// # Errors
-    /// What is wrong with the server's message.
+    /// A description of what is wrong with the server's message.
     pub fn proof(&mut self, server_first: &[u8]) -> Result<Vec<u8>, String> {
-        let text = std::str::from_utf8(server_first).map_err(|_| "its first message is no text".to_owned())?;
+        let text =
+            std::str::from_utf8(server_first).map_err(|_| "the server-first message is not valid UTF-8".to_owned())?;
         let field = |key: &str| text.split(',').find_map(|part| part.strip_prefix(key));
         if let Some(error) = field("e=") {
             return Err(error.to_owned());
         }
         let nonce = field("r=").filter(|nonce| nonce.starts_with(&self.nonce) && nonce.len() > self.nonce.len());
-        let nonce = nonce.ok_or("it did not answer with the client's nonce")?;
-        let salt = field("s=").and_then(base64_decode).ok_or("its first message has no salt")?;
-        let iterations: i32 = field("i=").and_then(|n| n.parse().ok()).ok_or("its first message has no iterations")?;
+        let nonce = nonce.ok_or("the server-first message does not extend the client's nonce")?;
+        let salt = field("s=").and_then(base64_decode).ok_or("the server-first message has no salt")?;
+        let iterations: i32 =
+            field("i=").and_then(|n| n.parse().ok()).ok_or("the server-first message has no iteration count")?;
         let least = ScramMechanism::MIN_ITERATIONS;
         if iterations < least {
             let name = self.mechanism.name();
             return Err(format!("requested iterations {iterations} is less than the minimum {least} for {name}"));
         }
-        // A hostile server could ask for hours of work.
+        // A malicious server could demand hours of work.
         if iterations > 10_000_000 {
-            return Err(format!("{iterations} iterations are too many"));
+            return Err(format!("the iteration count {iterations} is too high"));
         }
         let salted = self.mechanism.salted_password(self.password.as_bytes(), &salt, iterations);
         // `biws` is `n,,`: no channel binding.
@@ -76,7 +78,7 @@ impl Scram {
         Ok(format!("{without_proof},p={}", base64_encode(&proof)).into_bytes())
     }
 
-    /// Checks that the server knows the credential too.
+    /// Verifies the server signature, which proves that the server also knows the credential.
     pub fn check(&self, server_final: &[u8]) -> Result<(), String> {
         let text = std::str::from_utf8(server_final).unwrap_or_default();
         if let Some(error) = text.strip_prefix("e=") {
@@ -84,7 +86,7 @@ impl Scram {
         }
         let verifier = text.strip_prefix("v=").and_then(|v| v.split(',').next()).and_then(base64_decode);
         if self.server_signature.is_empty() || verifier.as_ref() != Some(&self.server_signature) {
-            return Err("it did not prove that it knows the password".into());
+            return Err("the server signature is invalid".into());
         }
         Ok(())
     }
@@ -102,7 +104,7 @@ mod tests {
     }
 
     #[test]
-    fn the_exchange_of_rfc_7677_is_carried_out() {
+    fn matches_the_rfc_7677_exchange() {
         let mut scram = begun();
         assert_eq!(scram.first(), b"n,,n=user,r=rOprNGfwEbeRWgbNEkqO");
         let proof = String::from_utf8(scram.proof(SERVER_FIRST).unwrap()).unwrap();
@@ -113,7 +115,7 @@ mod tests {
     }
 
     #[test]
-    fn a_server_that_cheats_is_refused() {
+    fn rejects_invalid_server_messages() {
         for bad in [
             &b"r=other,s=W22ZaJ0SNY7soEsUEjb6gQ==,i=4096"[..],
             b"r=rOprNGfwEbeRWgbNEkqO,s=W22ZaJ0SNY7soEsUEjb6gQ==,i=4096",
@@ -127,7 +129,7 @@ mod tests {
     }
 
     #[test]
-    fn names_are_escaped_and_extensions_follow() {
+    fn escapes_names_and_appends_extensions() {
         let scram = Scram::with_nonce(ScramMechanism::Sha512, "a,b=c", "", &[("tokenauth", "true")], "x");
         assert_eq!(scram.first(), b"n,,n=a=2Cb=3Dc,r=x,tokenauth=true");
     }

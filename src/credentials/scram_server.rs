@@ -1,33 +1,33 @@
-//! The server's side of SCRAM (RFC 5802) as Kafka has it (`ScramSaslServer`): no channel binding, names in ASCII, and the
-//! extension `tokenauth` for delegation tokens.
+//! The server side of SCRAM (RFC 5802), as in Kafka's `ScramSaslServer`: no channel binding, ASCII names, and the
+//! `tokenauth` extension for delegation tokens.
 
 use ring::rand::SecureRandom as _;
 
 use logbus_model::{ScramMechanism, base64_decode, base64_encode};
 
-/// What a server keeps of a password.
+/// The credential that a server stores instead of a password.
 #[derive(Clone, PartialEq, Eq)]
 pub struct ScramCredential {
-    /// What makes equal passwords differ.
+    /// The salt.
     pub salt: Vec<u8>,
-    /// What the client's proof is checked with.
+    /// The key that verifies the client's proof.
     pub stored_key: Vec<u8>,
-    /// What the server proves itself with.
+    /// The key for the server signature.
     pub server_key: Vec<u8>,
-    /// What it costs to guess.
+    /// The iteration count.
     pub iterations: i32,
 }
 
 impl ScramCredential {
-    /// That of a password.
+    /// Derives the credential for a password.
     pub fn of(mechanism: ScramMechanism, password: &[u8], salt: Vec<u8>, iterations: i32) -> ScramCredential {
         let salted = mechanism.salted_password(password, &salt, iterations);
         let stored_key = mechanism.stored_key(&mechanism.client_key(&salted));
         ScramCredential { stored_key, server_key: mechanism.server_key(&salted), salt, iterations }
     }
 
-    /// One for a name that nobody has, which no password opens. Its salt is always the same for the name, and it looks like
-    /// one with the salt and the iterations of `like`, so that a stranger cannot tell who is a user.
+    /// Creates a fake credential for an unknown user, which no password matches. Its salt is stable for the name, and
+    /// it imitates the salt format and iteration count of `like`, so that a client cannot find out which users exist.
     pub fn made_up(
         mechanism: ScramMechanism,
         secret: &[u8],
@@ -39,7 +39,7 @@ impl ScramCredential {
         let (like, iterations) = like.unwrap_or((&[b'0'; 26], ScramMechanism::MIN_ITERATIONS));
         let bytes = (0u8..).flat_map(|part| of(&[b's', part]));
         let salt = if like.iter().all(|byte| DIGITS.contains(byte)) {
-            // What `kafka-configs` makes is the text of a number.
+            // `kafka-configs` generates a salt that is a base-36 number as text.
             bytes.map(|byte| DIGITS[usize::from(byte) % DIGITS.len()]).take(like.len().min(256)).collect()
         } else {
             bytes.take(like.len().min(256)).collect()
@@ -48,22 +48,22 @@ impl ScramCredential {
     }
 }
 
-/// The first message of a client.
+/// The client-first message.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ClientFirst {
-    /// The user, or the id of a token.
+    /// The username, or the id of a delegation token.
     pub name: String,
-    /// Whom he wants to be, if he says so.
+    /// The authorization id, or empty if the client sent none.
     pub authorization_id: String,
-    /// Whether the name is that of a delegation token.
+    /// Whether `name` is the id of a delegation token.
     pub is_token: bool,
     nonce: String,
-    /// The message without its header: a part of what is signed.
+    /// The message without its GS2 header. It is part of the signed text.
     bare: String,
 }
 
 impl ClientFirst {
-    /// Reads the message; `None` when it is none.
+    /// Parses the message. Returns `None` if it is malformed.
     pub fn read(message: &[u8]) -> Option<ClientFirst> {
         let text = std::str::from_utf8(message).ok()?.strip_prefix("n,")?;
         let (authorization_id, bare) = match text.strip_prefix("a=") {
@@ -90,7 +90,7 @@ impl ClientFirst {
     }
 }
 
-/// Whether a text is a name with its `,` and `=` escaped.
+/// Returns whether the text is a valid name, with `,` and `=` escaped.
 fn is_name(text: &str) -> bool {
     let plain = text.replace("=2C", "").replace("=3D", "");
     !text.is_empty() && text.bytes().all(|byte| (1..=0x7f).contains(&byte)) && !plain.contains('=')
@@ -105,18 +105,18 @@ fn is_extension((key, value): (&str, &str)) -> bool {
     is_word && !value.is_empty() && value.bytes().all(|byte| (1..=0x7f).contains(&byte))
 }
 
-/// An exchange that the client's first message began.
+/// The server's state in a SCRAM exchange, after the client-first message.
 pub struct ScramServer {
     mechanism: ScramMechanism,
     credential: ScramCredential,
     nonce: String,
-    /// What was said by both so far.
+    /// The messages exchanged so far, which start the signed text.
     said: String,
     first: String,
 }
 
 impl ScramServer {
-    /// Answers the first message; `None` when the system gives no random bytes.
+    /// Starts an exchange. Returns `None` if the system cannot supply random bytes.
     pub fn new(mechanism: ScramMechanism, client: &ClientFirst, credential: ScramCredential) -> Option<ScramServer> {
         let mut raw = [0; 24];
         ring::rand::SystemRandom::new().fill(&mut raw).ok()?;
@@ -134,17 +134,17 @@ impl ScramServer {
         ScramServer { mechanism, credential, nonce, said: format!("{},{first}", client.bare), first }
     }
 
-    /// The server's first message.
+    /// Returns the server-first message.
     pub fn first(&self) -> &[u8] {
         self.first.as_bytes()
     }
 
-    /// Checks the client's proof, and gives the server's own.
+    /// Verifies the client's proof and returns the server-final message.
     ///
     /// # Errors
-    /// What is wrong, for the log: a client is not told.
+    /// The reason, which is for the log and is not sent to the client.
     pub fn check(&self, client_final: &[u8]) -> Result<Vec<u8>, &'static str> {
-        let malformed = "its last message is malformed";
+        let malformed = "the client-final message is malformed";
         let text = std::str::from_utf8(client_final).map_err(|_| malformed)?;
         let (without_proof, proof) = text.rsplit_once(",p=").ok_or(malformed)?;
         let proof = base64_decode(proof).ok_or(malformed)?;
@@ -152,7 +152,7 @@ impl ScramServer {
         binding.strip_prefix("c=").and_then(base64_decode).ok_or(malformed)?;
         let nonce = rest.split(',').next().and_then(|part| part.strip_prefix("r=")).ok_or(malformed)?;
         if nonce != self.nonce {
-            return Err("it does not repeat the nonce");
+            return Err("the client-final message has the wrong nonce");
         }
         let message = format!("{},{without_proof}", self.said);
         let signature = self.mechanism.hmac(&self.credential.stored_key, &[message.as_bytes()]);
@@ -166,7 +166,7 @@ impl ScramServer {
     }
 }
 
-/// Compares secrets in a time that does not tell where they differ.
+/// Compares secrets in constant time.
 fn is_same(a: &[u8], b: &[u8]) -> bool {
     a.len() == b.len() && a.iter().zip(b).fold(0, |differs, (a, b)| differs | (a ^ b)) == 0
 }
@@ -183,7 +183,7 @@ mod tests {
     }
 
     #[test]
-    fn the_exchange_of_rfc_7677_is_answered() {
+    fn matches_the_rfc_7677_exchange() {
         let client = ClientFirst::read(b"n,,n=user,r=rOprNGfwEbeRWgbNEkqO").unwrap();
         let own = "%hvYDpWUa2RaTCAfuxFIlj)hNlF$k0";
         let server = ScramServer::with_nonce(ScramMechanism::Sha256, &client, pencil(), own);
@@ -195,14 +195,17 @@ mod tests {
                     p=dHzbZapWIk4jUhN+Ute9ytag9zjfMHgsqmmiz7AndVQ=";
         assert_eq!(server.check(last.as_bytes()).unwrap(), b"v=6rriTRBi23WpRR/wtup+mMhUZUn/dB5nLTJRsjl95G4=");
         assert_eq!(server.check(last.replace("p=d", "p=e").as_bytes()), Err("the password is wrong"));
-        assert_eq!(server.check(last.replace("NEkqO", "NEkqx").as_bytes()), Err("it does not repeat the nonce"));
+        assert_eq!(
+            server.check(last.replace("NEkqO", "NEkqx").as_bytes()),
+            Err("the client-final message has the wrong nonce")
+        );
         for bad in ["", "c=biws", "c=biws,r=x", "c=?,r=x,p=aaaa", "r=x,c=biws,p=aaaa", "c=biws,r=x,p=?"] {
-            assert_eq!(server.check(bad.as_bytes()), Err("its last message is malformed"), "{bad}");
+            assert_eq!(server.check(bad.as_bytes()), Err("the client-final message is malformed"), "{bad}");
         }
     }
 
     #[test]
-    fn both_sides_of_this_crate_understand_each_other() {
+    fn client_and_server_interoperate() {
         for mechanism in [ScramMechanism::Sha256, ScramMechanism::Sha512] {
             let mut client = Scram::new(mechanism, "a,b=c", "secret", &[("tokenauth", "true")]).unwrap();
             let first = ClientFirst::read(&client.first()).unwrap();
@@ -215,7 +218,7 @@ mod tests {
     }
 
     #[test]
-    fn first_messages_have_the_form_that_kafka_takes() {
+    fn parses_client_first_messages_as_kafka_does() {
         let first = ClientFirst::read(b"n,a=al=2Cice,n=al=2Cice,r=x,tokenauth=TRUE,other=1").unwrap();
         assert_eq!((first.name.as_str(), first.authorization_id.as_str()), ("al,ice", "al=2Cice"));
         assert!(first.is_token);
@@ -244,7 +247,7 @@ mod tests {
     }
 
     #[test]
-    fn a_name_that_nobody_has_gets_a_salt_that_stays_and_looks_like_the_others() {
+    fn unknown_users_get_a_stable_and_realistic_salt() {
         let of = |secret: &[u8], name, like| ScramCredential::made_up(ScramMechanism::Sha256, secret, name, like).salt;
         assert_eq!(of(b"s", "eve", None), of(b"s", "eve", None));
         assert_ne!(of(b"s", "eve", None), of(b"s", "adam", None));

@@ -1,4 +1,4 @@
-//! Key stores and trust stores: which certificates and keys the settings name, in any format that Kafka takes.
+//! Loads the configured keystores and truststores, in any format that Kafka supports.
 
 use std::path::Path;
 
@@ -9,7 +9,7 @@ use super::pbe::{self, PbeError};
 use super::{jks, pem, pkcs12};
 use logbus_model::{Properties, text};
 
-/// Why a store cannot be used, in a sentence.
+/// A message that explains why a store cannot be used.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{0}")]
 pub struct StoreError(pub String);
@@ -18,10 +18,10 @@ fn get<'a>(properties: &'a Properties, name: &str) -> Option<&'a str> {
     properties.get(name).map(str::trim)
 }
 
-/// The certificates to trust; `None` when the settings name none.
+/// Returns the trusted certificates, or `None` if no truststore is configured.
 ///
 /// # Errors
-/// When what they name cannot be read, or holds none.
+/// If the truststore cannot be read or contains no certificate.
 pub fn trusted(properties: &Properties) -> Result<Option<Vec<Vec<u8>>>, StoreError> {
     let inline = get(properties, "ssl.truststore.certificates");
     let (name, store) = match (get(properties, "ssl.truststore.location"), inline) {
@@ -31,7 +31,7 @@ pub fn trusted(properties: &Properties) -> Result<Option<Vec<Vec<u8>>>, StoreErr
             (name.to_owned(), from_pem(text, Keys::Skip).map_err(|e| wrong(name, &e))?)
         }
         (Some(_), Some(_)) => {
-            let text = "ssl.truststore.location and ssl.truststore.certificates exclude each other";
+            let text = "ssl.truststore.location and ssl.truststore.certificates cannot both be set";
             return Err(StoreError(text.into()));
         }
         (Some(path), None) => {
@@ -41,21 +41,22 @@ pub fn trusted(properties: &Properties) -> Result<Option<Vec<Vec<u8>>>, StoreErr
     };
     if store.trusted.is_empty() {
         return Err(StoreError(format!(
-            "{name} holds no trusted certificate; `keytool -importcert` puts one in so that Java trusts it"
+            "{name} contains no trusted certificate; add one with `keytool -importcert`, which marks it as trusted \
+             for Java"
         )));
     }
     Ok(Some(store.trusted))
 }
 
-/// The own key; `None` when the settings name none.
+/// Returns the first key of the keystore, or `None` if no keystore is configured.
 ///
 /// # Errors
-/// When what they name cannot be read, or holds none.
+/// If the keystore cannot be read or contains no key.
 pub fn identity(properties: &Properties) -> Result<Option<Identity>, StoreError> {
     Ok(identities(properties)?.into_iter().next())
 }
 
-/// Returns all keys of the key store with their chains. The list is empty only if the settings name no key store.
+/// Returns all keys of the keystore with their chains. The list is empty only if no keystore is configured.
 pub(crate) fn identities(properties: &Properties) -> Result<Vec<Identity>, StoreError> {
     let keys = Keys::Read(get(properties, "ssl.key.password"));
     let (name, store) = match (get(properties, "ssl.keystore.location"), get(properties, "ssl.keystore.key")) {
@@ -66,7 +67,7 @@ pub(crate) fn identities(properties: &Properties) -> Result<Vec<Identity>, Store
             (name.to_owned(), from_pem(&format!("{key}\n{chain}"), keys).map_err(|e| wrong(name, &e))?)
         }
         (Some(_), Some(_)) => {
-            let text = "ssl.keystore.location and ssl.keystore.key exclude each other";
+            let text = "ssl.keystore.location and ssl.keystore.key cannot both be set";
             return Err(StoreError(text.into()));
         }
         (Some(path), None) => {
@@ -80,13 +81,13 @@ pub(crate) fn identities(properties: &Properties) -> Result<Vec<Identity>, Store
     };
     let identities: Vec<Identity> = store.identities.into_iter().filter_map(complete).collect();
     if identities.is_empty() {
-        return Err(StoreError(format!("{name} holds no private key with its certificate")));
+        return Err(StoreError(format!("{name} contains no private key with a certificate")));
     }
     Ok(identities)
 }
 
-/// A PKCS8 key of an elliptic curve with the public key that its certificate has. Java leaves it out, and the library
-/// that signs wants it there. `None` for keys that need nothing.
+/// Adds the certificate's public key to a PKCS8 EC key. Java omits it, but the signing library requires it. Returns
+/// `None` for keys that need no change.
 fn completed(key: &[u8], certificate: &[u8]) -> Option<Vec<u8>> {
     const EC: &[u8] = &[0x2a, 0x86, 0x48, 0xce, 0x3d, 0x02, 0x01];
     let mut info = Der::new(key).enter(tag::SEQUENCE).ok()?;
@@ -123,19 +124,20 @@ fn load(
         let text = text.split(" (os error").next().unwrap_or(&text).to_lowercase();
         StoreError(format!("cannot read the {role} {path}: {text}"))
     })?;
-    // A list of certificates may have remarks in any letters; only what says that it is UTF-16 is read as that.
+    // A certificate bundle may have comments in any encoding. It is decoded as UTF-16 only if it is recognizable as
+    // such.
     let pem = text::decode(&bytes).unwrap_or_else(|_| String::from_utf8_lossy(&bytes));
     let is_pem = pem[..pem.floor_char_boundary(1 << 16)].contains("-----BEGIN ");
-    // Java reads JKS and PKCS12 under each other's name, but PEM only under its own.
+    // Java accepts JKS and PKCS12 under either type name, but PEM only under its own.
     match kind.map(str::to_ascii_uppercase).as_deref() {
         Some("PEM") => from_pem(&pem, keys),
         None | Some("JKS" | "PKCS12") if bytes.starts_with(&jks::MAGIC) => jks::read(&bytes, password, keys),
         None | Some("JKS" | "PKCS12") if is_pem => {
-            return Err(StoreError(format!("{path} is PEM; say so with ssl.{role}.type=PEM")));
+            return Err(StoreError(format!("{path} is a PEM file; set ssl.{role}.type=PEM")));
         }
         None | Some("JKS" | "PKCS12") => pkcs12::read(&bytes, password, keys),
         Some(other) => {
-            let text = format!("ssl.{role}.type={other} is not supported: it is one of JKS, PKCS12, PEM");
+            let text = format!("ssl.{role}.type={other} is not supported: use JKS, PKCS12 or PEM");
             return Err(StoreError(text));
         }
     }

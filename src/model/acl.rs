@@ -1,8 +1,8 @@
-//! The words of access control lists: what is protected, how it is named, what may be done to it, and whether.
+//! ACL enums: resource types, pattern types, operations and permission types.
 
 use serde::{Serialize, Serializer};
 
-/// An enumeration of the protocol: number, name in Java's enumeration, name on the command line.
+/// Defines a protocol enum. Each variant has a code, a Java enum name and a command-line name.
 macro_rules! words {
     ($(#[$doc:meta])* $name:ident { $($(#[$variant_doc:meta])* $variant:ident = $code:literal $java:literal $word:literal,)* }) => {
         $(#[$doc])*
@@ -13,30 +13,30 @@ macro_rules! words {
         }
 
         impl $name {
-            /// All of them, by number.
+            /// All variants, ordered by code.
             pub const ALL: &'static [$name] = &[$($name::$variant,)*];
 
-            /// That of a number from the wire; one that is not known here reads as `Unknown`.
+            /// Returns the variant for a wire code, or `Unknown`.
             pub fn from_code(code: i8) -> $name {
                 match code { $($code => $name::$variant,)* _ => $name::Unknown }
             }
 
-            /// The number on the wire.
+            /// Returns the wire code.
             pub const fn code(self) -> i8 {
                 self as i8
             }
 
-            /// As Java's enumeration names it: `TRANSACTIONAL_ID`.
+            /// Returns the Java enum name, such as `TRANSACTIONAL_ID`.
             pub const fn name(self) -> &'static str {
                 match self { $($name::$variant => $java,)* }
             }
 
-            /// As the command line names it: `TransactionalId`.
+            /// Returns the command-line name, such as `TransactionalId`.
             pub const fn word(self) -> &'static str {
                 match self { $($name::$variant => $word,)* }
             }
 
-            /// That of a word from the command line, in any case of letters.
+            /// Parses a command-line name, ignoring case.
             pub fn from_word(word: &str) -> Option<$name> {
                 let is_it = |v: &&$name| v.word().eq_ignore_ascii_case(word);
                 $name::ALL.iter().find(is_it).copied().filter(|v| *v != $name::Unknown)
@@ -58,11 +58,11 @@ macro_rules! words {
 }
 
 words! {
-    /// What is protected.
+    /// The type of resource that an ACL applies to.
     ResourceType {
-        /// A number that this build does not know.
+        /// A code that this build does not know.
         Unknown = 0 "UNKNOWN" "Unknown",
-        /// In filters: all.
+        /// In filters, matches any resource type.
         Any = 1 "ANY" "Any",
         /// A topic.
         Topic = 2 "TOPIC" "Topic",
@@ -74,35 +74,35 @@ words! {
         TransactionalId = 5 "TRANSACTIONAL_ID" "TransactionalId",
         /// A delegation token.
         DelegationToken = 6 "DELEGATION_TOKEN" "DelegationToken",
-        /// A user, for whom others make tokens.
+        /// A user, on whose behalf others create delegation tokens.
         User = 7 "USER" "User",
     }
 }
 
 words! {
-    /// How the name of a resource is to be read.
+    /// The way in which a resource name is matched.
     PatternType {
-        /// A number that this build does not know.
+        /// A code that this build does not know.
         Unknown = 0 "UNKNOWN" "Unknown",
-        /// In filters: this name, however it is to be read.
+        /// In filters, matches this exact name with any pattern type.
         Any = 1 "ANY" "Any",
-        /// In filters: whatever applies to this name.
+        /// In filters, matches every pattern that applies to this name.
         Match = 2 "MATCH" "Match",
-        /// As it stands.
+        /// An exact name.
         Literal = 3 "LITERAL" "Literal",
-        /// As the beginning of names.
+        /// A name prefix.
         Prefixed = 4 "PREFIXED" "Prefixed",
     }
 }
 
 words! {
-    /// What may be done, or not.
+    /// An operation that an ACL allows or denies.
     Operation {
-        /// A number, or a word, that this build does not know.
+        /// A code or name that this build does not know.
         Unknown = 0 "UNKNOWN" "Unknown",
-        /// In filters: any.
+        /// In filters, matches any operation.
         Any = 1 "ANY" "Any",
-        /// Everything.
+        /// All operations.
         All = 2 "ALL" "All",
         /// Read.
         Read = 3 "READ" "Read",
@@ -116,39 +116,39 @@ words! {
         Alter = 7 "ALTER" "Alter",
         /// Describe.
         Describe = 8 "DESCRIBE" "Describe",
-        /// What brokers do to each other.
+        /// Inter-broker operations.
         ClusterAction = 9 "CLUSTER_ACTION" "ClusterAction",
-        /// Read settings.
+        /// Read configs.
         DescribeConfigs = 10 "DESCRIBE_CONFIGS" "DescribeConfigs",
-        /// Change settings.
+        /// Change configs.
         AlterConfigs = 11 "ALTER_CONFIGS" "AlterConfigs",
         /// Produce with idempotence, but without a transactional id.
         IdempotentWrite = 12 "IDEMPOTENT_WRITE" "IdempotentWrite",
-        /// Make delegation tokens for a user.
+        /// Create delegation tokens for a user.
         CreateTokens = 13 "CREATE_TOKENS" "CreateTokens",
-        /// See delegation tokens of a user.
+        /// Describe a user's delegation tokens.
         DescribeTokens = 14 "DESCRIBE_TOKENS" "DescribeTokens",
-        /// Take part in transactions of two phases.
+        /// Take part in two-phase commit transactions.
         TwoPhaseCommit = 15 "TWO_PHASE_COMMIT" "TwoPhaseCommit",
     }
 }
 
 words! {
-    /// Whether it may be done.
+    /// The permission type of an ACL.
     Permission {
-        /// A number that this build does not know.
+        /// A code that this build does not know.
         Unknown = 0 "UNKNOWN" "Unknown",
-        /// In filters: either.
+        /// In filters, matches both permission types.
         Any = 1 "ANY" "Any",
-        /// It may not, whatever else allows it.
+        /// Denies the operation, overriding any ACL that allows it.
         Deny = 2 "DENY" "Deny",
-        /// It may.
+        /// Allows the operation.
         Allow = 3 "ALLOW" "Allow",
     }
 }
 
 impl ResourceType {
-    /// What may be done to such a thing, beside everything (`AclEntry.supportedOperations`).
+    /// Returns the operations that apply to this resource type, other than `All` (`AclEntry.supportedOperations`).
     pub const fn operations(self) -> &'static [Operation] {
         use Operation as O;
         match self {
@@ -172,45 +172,50 @@ impl ResourceType {
         }
     }
 
-    /// As a person names it: `transactional id`.
+    /// Returns the name for use in prose, such as `transactional id`.
     pub fn spoken(self) -> String {
         self.name().to_lowercase().replace('_', " ")
     }
 
-    /// Refuses an operation that such a thing does not have.
+    /// Checks that an operation applies to this resource type.
     ///
     /// # Errors
-    /// A sentence that says which it has.
+    /// A message that lists the supported operations.
     pub fn check(self, operation: Operation) -> Result<(), String> {
         if operation == Operation::All || self.operations().contains(&operation) {
             return Ok(());
         }
         let known: Vec<String> = self.operations().iter().map(|operation| operation.typed()).collect();
-        Err(format!("a {} has no operation {}; it has all, {}", self.spoken(), operation.typed(), known.join(", ")))
+        Err(format!(
+            "a {} does not support the operation {}; choose from all, {}",
+            self.spoken(),
+            operation.typed(),
+            known.join(", ")
+        ))
     }
 }
 
 impl Operation {
-    /// As it is typed: `describe-configs`.
+    /// Returns the name as typed in native commands, such as `describe-configs`.
     pub fn typed(self) -> String {
         self.name().to_lowercase().replace('_', "-")
     }
 
-    /// Reads what is typed, with or without its hyphens.
+    /// Parses an operation name, with or without hyphens.
     ///
     /// # Errors
-    /// A sentence that says which there are.
+    /// A message that lists the valid operations.
     pub fn parse(text: &str) -> Result<Operation, String> {
         let known = Operation::from_word(&text.replace('-', "")).filter(|operation| *operation != Operation::Any);
         known.ok_or_else(|| {
             let known: Vec<String> = Operation::ALL.iter().skip(2).map(|operation| operation.typed()).collect();
-            format!("there is no operation {text}; there are {}", known.join(", "))
+            format!("unknown operation {text}; choose from {}", known.join(", "))
         })
     }
 }
 
 impl PatternType {
-    /// Whether an entry can have it, and not only a filter.
+    /// Returns whether this pattern type is valid in an ACL binding, and not only in a filter.
     pub const fn is_specific(self) -> bool {
         matches!(self, PatternType::Literal | PatternType::Prefixed)
     }

@@ -1,39 +1,39 @@
 //! Kafka's error codes: number, name, default message, Java exception and whether a client may retry.
 
-/// One row an error; the order is the wire's.
+/// Defines the error codes from a table with one row per error, in wire order.
 macro_rules! error_codes {
     ($($code:literal $variant:ident $name:literal $exception:literal $retriable:literal $message:literal;)*) => {
-        /// An error as the protocol numbers it (`org.apache.kafka.common.protocol.Errors`).
+        /// A protocol error code (`org.apache.kafka.common.protocol.Errors`).
         #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
         #[repr(i16)]
         #[allow(missing_docs)] // the table below is the documentation
         pub enum ErrorCode { $($variant = $code),* }
 
         impl ErrorCode {
-            /// Every code, in the wire's order.
+            /// All codes, in wire order.
             pub const ALL: &'static [ErrorCode] = &[$(ErrorCode::$variant),*];
 
-            /// The error for a number from the wire; numbers newer than this table are an unknown server error.
+            /// Returns the error for a wire code. Codes newer than this table map to `UnknownServerError`.
             pub const fn from_code(code: i16) -> ErrorCode {
                 match code { $($code => ErrorCode::$variant,)* _ => ErrorCode::UnknownServerError }
             }
 
-            /// The name as Kafka's documentation writes it, `UNKNOWN_TOPIC_OR_PARTITION`.
+            /// Returns the name used in Kafka's documentation, such as `UNKNOWN_TOPIC_OR_PARTITION`.
             pub const fn name(self) -> &'static str {
                 match self { $(ErrorCode::$variant => $name),* }
             }
 
-            /// The simple name of the Java exception that a Java client raises for it; empty for NONE.
+            /// Returns the simple name of the exception that a Java client throws, or an empty string for NONE.
             pub const fn exception(self) -> &'static str {
                 match self { $(ErrorCode::$variant => $exception),* }
             }
 
-            /// The message a Java client shows when the broker sent none.
+            /// Returns the message that a Java client shows when the broker sent none.
             pub const fn message(self) -> &'static str {
                 match self { $(ErrorCode::$variant => $message),* }
             }
 
-            /// Whether a client may try again without changing anything.
+            /// Returns whether a client may retry the request unchanged.
             pub const fn is_retriable(self) -> bool {
                 match self { $(ErrorCode::$variant => $retriable),* }
             }
@@ -321,20 +321,20 @@ error_codes! {
 }
 
 impl ErrorCode {
-    /// The number on the wire.
+    /// Returns the wire code.
     pub const fn code(self) -> i16 {
         self as i16
     }
 
-    /// Whether this is success.
+    /// Returns whether the code is NONE.
     pub const fn is_ok(self) -> bool {
         matches!(self, ErrorCode::None)
     }
 
-    /// `Ok` for success, the code itself otherwise.
+    /// Converts the code to a `Result`.
     ///
     /// # Errors
-    /// The code, when it is not NONE.
+    /// The code itself, unless it is NONE.
     pub const fn check(self) -> Result<(), ErrorCode> {
         if self.is_ok() { Ok(()) } else { Err(self) }
     }
@@ -353,7 +353,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn codes_from_the_wire_come_back_as_themselves() {
+    fn wire_codes_round_trip() {
         for &error in ErrorCode::ALL {
             assert_eq!(ErrorCode::from_code(error.code()), error);
         }

@@ -1,4 +1,4 @@
-//! The levels that features of Apache Kafka have had, by release (`Feature`, `MetadataVersion`).
+//! Apache Kafka's feature levels, by release (`Feature`, `MetadataVersion`).
 
 /// `metadata.version`.
 pub const METADATA_VERSION: &str = "metadata.version";
@@ -17,8 +17,8 @@ const METADATA_VERSIONS: [&str; 28] = [
 /// The newest level of `metadata.version` that may be used in production.
 pub const LATEST_METADATA_VERSION: i16 = 33;
 
-/// The features other than `metadata.version`, in the order of Kafka's tools, with the level of `metadata.version` from
-/// which on a release turns on each level, lowest level first.
+/// The features other than `metadata.version`, in the order of Kafka's tools. Each lists, lowest level first, the
+/// `metadata.version` from which that level is enabled by default.
 const BY_RELEASE: [(&str, &[i16]); 6] = [
     (KRAFT_VERSION, &[21]),
     ("transaction.version", &[24, 24]),
@@ -28,32 +28,32 @@ const BY_RELEASE: [(&str, &[i16]); 6] = [
     ("streams.version", &[29]),
 ];
 
-/// The name of a level of `metadata.version`.
+/// Returns the name of a `metadata.version` level.
 pub fn metadata_version_name(level: i16) -> Option<&'static str> {
     METADATA_VERSIONS.get(usize::try_from(level - FIRST_LEVEL).ok()?).copied()
 }
 
-/// The level of `metadata.version` that a release (`4.0`, `4.0.1`) or one of its steps (`4.0-IV1`) has; a release has
-/// that of its last step.
+/// Returns the `metadata.version` level of a release (`4.0`, `4.0.1`) or an internal version (`4.0-IV1`). A release has
+/// the level of its last internal version.
 pub fn metadata_version_level(text: &str) -> Option<i16> {
     let release = text.splitn(3, '.').take(2).collect::<Vec<_>>().join(".");
     let at = METADATA_VERSIONS
         .iter()
         .rposition(|name| **name == *release || name.split_once("-IV").is_some_and(|(of, _)| of == release))?;
-    // A step that is still being developed has a name, but no tool takes it.
+    // A version that is still in development has a name, but the tools reject it.
     i16::try_from(at).ok().map(|at| FIRST_LEVEL + at).filter(|level| *level <= LATEST_METADATA_VERSION)
 }
 
-/// What a tool says of a release that there is not, or not up to `newest`.
+/// Returns Kafka's error message for a release that is unknown or newer than `newest`.
 pub fn unknown_metadata_version(text: &str, newest: i16) -> String {
     let known = METADATA_VERSIONS.iter().zip(FIRST_LEVEL..=newest).map(|(name, _)| *name).collect::<Vec<_>>();
     format!("Unknown metadata.version '{text}'. Supported metadata.version are: {}", known.join(", "))
 }
 
-/// The newest level of `metadata.version` that has a name here, for development only or not.
+/// The newest `metadata.version` level that has a name here, including development versions.
 pub const NEWEST_METADATA_VERSION: i16 = FIRST_LEVEL + METADATA_VERSIONS.len() as i16 - 1;
 
-/// The levels of all features but `metadata.version` that go with a level of it.
+/// Returns the default levels of the other features for a `metadata.version`.
 pub fn levels_of(metadata_version: i16) -> impl Iterator<Item = (&'static str, i16)> {
     BY_RELEASE.into_iter().map(move |(name, from)| {
         let level = from.iter().filter(|&&needed| needed <= metadata_version).count();
@@ -61,10 +61,10 @@ pub fn levels_of(metadata_version: i16) -> impl Iterator<Item = (&'static str, i
     })
 }
 
-/// The features that a level of another needs; `None` when there is no such level.
+/// Returns the features that a feature level depends on.
 ///
 /// # Errors
-/// What Kafka's tools say when there is no such feature or level.
+/// Kafka's message if the feature or level does not exist.
 pub fn dependencies(name: &str, level: i16) -> Result<Vec<(&'static str, i16)>, String> {
     let missing = || format!("No feature:{name} with feature level {level}");
     if name == METADATA_VERSION {
@@ -82,12 +82,12 @@ pub fn dependencies(name: &str, level: i16) -> Result<Vec<(&'static str, i16)>, 
     })
 }
 
-/// Whether the feature is known.
+/// Returns whether the feature is known.
 pub fn is_known(name: &str) -> bool {
     name == METADATA_VERSION || BY_RELEASE.iter().any(|(known, _)| *known == name)
 }
 
-/// A level as Kafka's tools print it: by name for `metadata.version`, as a number for all others.
+/// Formats a level as Kafka's tools do: by name for `metadata.version`, and as a number otherwise.
 pub fn level_text(feature: &str, level: i16) -> String {
     match (feature, metadata_version_name(level)) {
         (METADATA_VERSION, Some(name)) => name.to_owned(),
@@ -101,7 +101,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn releases_and_their_steps_have_levels() {
+    fn maps_releases_and_internal_versions_to_levels() {
         assert_eq!(metadata_version_level("4.0"), Some(25));
         assert_eq!(metadata_version_level("4.0.1"), Some(25));
         assert_eq!(metadata_version_level("4.4"), Some(33));

@@ -1,4 +1,4 @@
-//! Identities: brokers, producers, and Kafka's 128-bit ids.
+//! Identifiers: broker ids, producer ids and Kafka's 128-bit UUIDs.
 
 use std::fmt;
 use std::str::FromStr;
@@ -8,10 +8,10 @@ use std::str::FromStr;
 pub struct BrokerId(pub i32);
 
 impl BrokerId {
-    /// "No broker", as the protocol writes it: a partition without leader, a consumer in `replica_id`.
+    /// The protocol's value for "no broker": the leader of a leaderless partition, or a consumer's `replica_id`.
     pub const NONE: BrokerId = BrokerId(-1);
 
-    /// The raw value as the wire carries it.
+    /// Returns the raw value.
     pub const fn get(self) -> i32 {
         self.0
     }
@@ -23,15 +23,15 @@ impl fmt::Display for BrokerId {
     }
 }
 
-/// A producer's id (KIP-98); -1 marks a batch of a producer without idempotence.
+/// A producer id (KIP-98). Batches from non-idempotent producers have -1.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Default)]
 pub struct ProducerId(pub i64);
 
 impl ProducerId {
-    /// A batch without idempotence.
+    /// The id in a non-idempotent batch.
     pub const NONE: ProducerId = ProducerId(-1);
 
-    /// The raw value as the wire and the disk carry it.
+    /// Returns the raw value.
     pub const fn get(self) -> i64 {
         self.0
     }
@@ -51,7 +51,7 @@ impl ProducerEpoch {
     /// No epoch.
     pub const NONE: ProducerEpoch = ProducerEpoch(-1);
 
-    /// The raw value as the wire and the disk carry it.
+    /// Returns the raw value.
     pub const fn get(self) -> i16 {
         self.0
     }
@@ -62,15 +62,15 @@ impl ProducerEpoch {
 pub struct Sequence(pub i32);
 
 impl Sequence {
-    /// A batch without idempotence.
+    /// The sequence in a non-idempotent batch.
     pub const NONE: Sequence = Sequence(-1);
 
-    /// The raw value as the wire and the disk carry it.
+    /// Returns the raw value.
     pub const fn get(self) -> i32 {
         self.0
     }
 
-    /// The sequence `n` records later, wrapping as `DefaultRecordBatch.incrementSequence` does.
+    /// Returns the sequence `n` records later, wrapping as `DefaultRecordBatch.incrementSequence` does.
     #[must_use]
     pub const fn advance(self, n: i32) -> Sequence {
         if self.0 > i32::MAX - n { Sequence(n - (i32::MAX - self.0) - 1) } else { Sequence(self.0 + n) }
@@ -81,7 +81,7 @@ impl Sequence {
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default)]
 pub struct Uuid(pub u128);
 
-/// A text that is not a Kafka id.
+/// The error for text that is not a Kafka UUID.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("`{0}` is not an id: expected 22 characters of URL-safe base64, as `logbus storage random-uuid` prints")]
 pub struct UuidParseError(pub String);
@@ -89,13 +89,13 @@ pub struct UuidParseError(pub String);
 const BASE64: &[u8; 64] = b"ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_";
 
 impl Uuid {
-    /// The id that stands for "none" on the wire.
+    /// The id that means "none" on the wire.
     pub const ZERO: Uuid = Uuid(0);
     /// The topic id of `__cluster_metadata` (`Uuid.METADATA_TOPIC_ID`).
     pub const METADATA_TOPIC: Uuid = Uuid(1);
 
-    /// A random id that is neither reserved nor begins with a dash, so that it can stand on a command line
-    /// (`Uuid.randomUuid` of Kafka).
+    /// Returns a random id that is not reserved and does not start with a dash, so that it is safe on a command line
+    /// (Kafka's `Uuid.randomUuid`).
     pub fn random() -> Uuid {
         loop {
             let id = Uuid(uuid::Uuid::new_v4().as_u128());
@@ -105,7 +105,7 @@ impl Uuid {
         }
     }
 
-    /// Whether this is the zero id.
+    /// Returns whether this is the zero id.
     pub const fn is_zero(self) -> bool {
         self.0 == 0
     }
@@ -129,20 +129,20 @@ impl fmt::Debug for Uuid {
     }
 }
 
-/// How ids stand in JSON: as the text that people know, for `#[serde(with = "…")]`.
+/// Serializes ids in their base64 text form. For use with `#[serde(with = "…")]`.
 pub mod uuid_as_text {
     use super::Uuid;
     use serde::{Deserialize as _, Deserializer, Serializer};
 
-    /// Writes it.
+    /// Serializes an id as text.
     pub fn serialize<S: Serializer>(id: &Uuid, out: S) -> Result<S::Ok, S::Error> {
         out.collect_str(id)
     }
 
-    /// Reads it.
+    /// Deserializes an id from text.
     ///
     /// # Errors
-    /// What an id looks like.
+    /// If the text is not a valid id.
     pub fn deserialize<'de, D: Deserializer<'de>>(from: D) -> Result<Uuid, D::Error> {
         String::deserialize(from)?.parse().map_err(serde::de::Error::custom)
     }

@@ -1,24 +1,24 @@
-//! Positions and times in a log.
+//! Offsets, leader epochs and timestamps.
 
 use std::fmt;
 use std::ops::{Add, AddAssign, Sub};
 
-/// The offset of a record in a partition: a count of records from the log's first, never negative once assigned.
+/// The offset of a record in a partition. It is never negative once assigned.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Default)]
 pub struct Offset(pub i64);
 
 impl Offset {
     /// The first offset of any log.
     pub const ZERO: Offset = Offset(0);
-    /// What the protocol sends where there is no offset.
+    /// The protocol's value for "no offset".
     pub const NONE: Offset = Offset(-1);
 
-    /// The raw value as the wire and the disk carry it.
+    /// Returns the raw value.
     pub const fn get(self) -> i64 {
         self.0
     }
 
-    /// The next record's offset.
+    /// Returns the next record's offset.
     #[must_use]
     pub const fn next(self) -> Offset {
         Offset(self.0 + 1)
@@ -51,20 +51,20 @@ impl fmt::Display for Offset {
     }
 }
 
-/// The term of a partition's leader (KIP-101): raised by the controller at every election.
+/// A partition's leader epoch (KIP-101). The controller increments it at every election.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Default)]
 pub struct LeaderEpoch(pub i32);
 
 impl LeaderEpoch {
-    /// "No epoch known", as the protocol writes it.
+    /// The protocol's value for an unknown epoch.
     pub const NONE: LeaderEpoch = LeaderEpoch(-1);
 
-    /// The raw value as the wire and the disk carry it.
+    /// Returns the raw value.
     pub const fn get(self) -> i32 {
         self.0
     }
 
-    /// The next term.
+    /// Returns the next epoch.
     #[must_use]
     pub const fn next(self) -> LeaderEpoch {
         LeaderEpoch(self.0 + 1)
@@ -82,22 +82,22 @@ impl fmt::Display for LeaderEpoch {
 pub struct TimestampMs(pub i64);
 
 impl TimestampMs {
-    /// "No timestamp", as records and answers carry it.
+    /// The value for "no timestamp" in records and responses.
     pub const NONE: TimestampMs = TimestampMs(-1);
 
-    /// The raw value in milliseconds.
+    /// Returns the raw value in milliseconds.
     pub const fn get(self) -> i64 {
         self.0
     }
 
-    /// The system clock, for the thin I/O layers. Pure machines take the time as an argument instead.
+    /// Returns the system time. This is for the I/O layers: state machines take the time as an argument.
     pub fn now() -> TimestampMs {
         let since = std::time::SystemTime::now().duration_since(std::time::UNIX_EPOCH).unwrap_or_default();
         TimestampMs(i64::try_from(since.as_millis()).unwrap_or(i64::MAX))
     }
 
-    /// A clock for pauses, deadlines and sessions: it shows what the system clock did when it was first asked, and since
-    /// then the time that went by. An operator or NTP may set the system clock by an hour; nobody has waited that long.
+    /// Returns a monotonic time for backoffs, deadlines and sessions: the system time at the first call, plus the time
+    /// elapsed since. It does not jump when an operator or NTP changes the system clock.
     pub fn steady() -> TimestampMs {
         static BEGAN: std::sync::LazyLock<(std::time::Instant, TimestampMs)> =
             std::sync::LazyLock::new(|| (std::time::Instant::now(), TimestampMs::now()));

@@ -1,18 +1,18 @@
-//! Who somebody is to the cluster.
+//! The identity of a client.
 
 use std::fmt;
 
-/// A name that was proved, and its kind; prints as `User:alice`.
+/// An authenticated name and its type, displayed as `User:alice`.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Principal {
-    /// `User`, unless a principal builder says otherwise.
+    /// The principal type: `User`, unless a principal builder sets another.
     pub kind: String,
     /// The name.
     pub name: String,
 }
 
 impl Principal {
-    /// Whoever did not say who he is (`KafkaPrincipal.ANONYMOUS`).
+    /// Returns the principal of unauthenticated clients (`KafkaPrincipal.ANONYMOUS`).
     pub fn anonymous() -> Principal {
         Principal { kind: "User".to_owned(), name: "ANONYMOUS".to_owned() }
     }

@@ -1,34 +1,33 @@
-//! `java.util.Properties`: the format of `server.properties`, of client properties and of `meta.properties`.
-//! Brokers and clients read it here, so that one file means the same to both.
+//! The `java.util.Properties` format, used by `server.properties`, client properties and `meta.properties`. Brokers and
+//! clients share this parser, so that a file means the same to both.
 
 use std::fmt::Write as _;
 
 use super::text::{self, Letters, NotText};
 
-/// Keys and values in the order in which they were first set.
+/// Keys and values, in the order in which they were first set.
 ///
-/// Bytes are read as Java reads them: ISO-8859-1, with `\uXXXX` for everything beyond.
+/// As in Java, bytes are decoded as ISO-8859-1, with `\uXXXX` for all other characters.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Properties {
     entries: Vec<(String, String)>,
 }
 
 impl Properties {
-    /// No entries.
+    /// Creates an empty set of properties.
     pub fn new() -> Properties {
         Properties::default()
     }
 
-    /// Reads a file's bytes. Like Java's, the format has no wrong input but a broken `\u` escape, which is kept as text.
+    /// Parses a file's bytes. The only invalid input in this format is a malformed `\u` escape, which is kept as text.
     pub fn parse(bytes: &[u8]) -> Properties {
         Properties::parse_str(&bytes.iter().map(|&b| char::from(b)).collect::<String>())
     }
 
-    /// Reads the bytes of a file that a person saved: as [`Properties::parse`], unless the file says that it is written in
-    /// other letters.
+    /// Like [`Properties::parse`], for user-edited files. Also accepts UTF-8 with a byte order mark, and UTF-16.
     ///
     /// # Errors
-    /// [`NotText`] for what is no text.
+    /// [`NotText`] if the bytes are not text.
     pub fn read(bytes: &[u8]) -> Result<Properties, NotText> {
         match Letters::of(bytes) {
             Letters::Unmarked => match memchr::memchr(0, bytes) {
@@ -39,13 +38,13 @@ impl Properties {
         }
     }
 
-    /// The same for a node's own file, which decides where data is written and which Kafka's programs read too: they make
-    /// nothing of UTF-16, so that it is refused.
+    /// Like [`Properties::read`], for a node's config file, but rejects UTF-16. That file decides where data is
+    /// written, and Kafka's own programs, which cannot decode UTF-16, read it too.
     pub fn read_of_node(bytes: &[u8]) -> Result<Properties, NotText> {
         if matches!(Letters::of(bytes), Letters::Utf16(..)) { Err(NotText::Utf16) } else { Properties::read(bytes) }
     }
 
-    /// Reads a text.
+    /// Parses text.
     pub fn parse_str(text: &str) -> Properties {
         let mut properties = Properties::new();
         for line in logical_lines(text) {
@@ -55,12 +54,12 @@ impl Properties {
         properties
     }
 
-    /// The value of a key.
+    /// Returns the value of a key.
     pub fn get(&self, key: &str) -> Option<&str> {
         self.entries.iter().find(|(known, _)| known == key).map(|(_, value)| value.as_str())
     }
 
-    /// Sets a key; one that is set already keeps its place.
+    /// Sets a key. An existing key keeps its position.
     pub fn set(&mut self, key: &str, value: &str) {
         match self.entries.iter_mut().find(|(known, _)| known == key) {
             Some((_, old)) => value.clone_into(old),
@@ -68,33 +67,33 @@ impl Properties {
         }
     }
 
-    /// Takes a key out.
+    /// Removes a key and returns its value.
     pub fn remove(&mut self, key: &str) -> Option<String> {
         let at = self.entries.iter().position(|(known, _)| known == key)?;
         Some(self.entries.remove(at).1)
     }
 
-    /// Whether a key is set.
+    /// Returns whether a key is set.
     pub fn contains(&self, key: &str) -> bool {
         self.get(key).is_some()
     }
 
-    /// Entries in order.
+    /// Iterates over the entries in order.
     pub fn iter(&self) -> impl Iterator<Item = (&str, &str)> {
         self.entries.iter().map(|(key, value)| (key.as_str(), value.as_str()))
     }
 
-    /// How many keys are set.
+    /// Returns the number of keys.
     pub fn len(&self) -> usize {
         self.entries.len()
     }
 
-    /// Whether no key is set.
+    /// Returns whether no key is set.
     pub fn is_empty(&self) -> bool {
         self.entries.is_empty()
     }
 
-    /// The text that `Properties.store` writes, without its comment lines: escaped, one entry a line, all ASCII.
+    /// Returns the text that `Properties.store` writes, without its comment lines: one escaped ASCII entry per line.
     pub fn to_text(&self) -> String {
         let mut out = String::new();
         for (key, value) in self.iter() {
@@ -121,13 +120,13 @@ const fn is_blank(c: char) -> bool {
     matches!(c, ' ' | '\t' | '\u{c}')
 }
 
-/// Lines with their continuations joined, and without blank lines and comments.
+/// Returns the lines with continuations joined, skipping blank lines and comments.
 fn logical_lines(text: &str) -> Vec<String> {
     let mut lines = Vec::new();
     let mut line = String::new();
     for natural in natural_lines(text) {
         let natural = natural.trim_start_matches(is_blank);
-        // A comment counts only where a line begins: after a continuation it is text.
+        // A comment can only start a logical line. After a continuation it is ordinary text.
         if line.is_empty() && (natural.is_empty() || natural.starts_with(['#', '!'])) {
             continue;
         }
@@ -148,7 +147,7 @@ fn natural_lines(text: &str) -> impl Iterator<Item = &str> {
     text.split('\n').flat_map(|line| line.strip_suffix('\r').unwrap_or(line).split('\r'))
 }
 
-/// Key and value of a line: parted by the first blank, `=` or `:` that no backslash guards.
+/// Splits a line into key and value at the first unescaped blank, `=` or `:`.
 fn split(line: &str) -> (&str, &str) {
     let mut guarded = false;
     let mut end = line.len();
@@ -192,7 +191,7 @@ fn unescape(text: &str) -> String {
             Some(other) => units.extend_from_slice(other.encode_utf16(&mut buffer)),
         }
     }
-    // Two escapes may make one character beyond the basic plane.
+    // Two escapes can form a surrogate pair.
     String::from_utf16_lossy(&units)
 }
 
@@ -269,46 +268,46 @@ mod tests {
     }
 
     #[test]
-    fn a_saved_file_reads_the_same_with_a_mark_and_in_utf_16() {
+    fn reads_files_with_a_byte_order_mark_and_in_utf_16() {
         let text = "security.protocol=SASL_SSL\r\nname=Ünal\r\n";
         let wide: Vec<u8> = format!("\u{feff}{text}").encode_utf16().flat_map(u16::to_le_bytes).collect();
         for bytes in [format!("\u{feff}{text}").as_bytes(), &wide, &wide[2..]] {
             let p = Properties::read(bytes).unwrap();
             assert_eq!(p.iter().collect::<Vec<_>>(), [("security.protocol", "SASL_SSL"), ("name", "Ünal")]);
         }
-        assert_eq!(Properties::read(b"name=\xdcnal").unwrap().get("name"), Some("Ünal"), "Java's letters");
+        assert_eq!(Properties::read(b"name=\xdcnal").unwrap().get("name"), Some("Ünal"), "ISO-8859-1");
         assert_eq!(Properties::read(b"a=1\nb=\0"), Err(NotText::Zero(2)));
         assert_eq!(Properties::read_of_node(&wide), Err(NotText::Utf16));
         assert_eq!(Properties::read_of_node(b"\xef\xbb\xbflog.dirs=/d").unwrap().get("log.dirs"), Some("/d"));
     }
 
     #[test]
-    fn a_continuation_of_nothing_begins_a_line_anew() {
+    fn an_empty_continuation_starts_a_new_line() {
         let p = Properties::parse(b"\\\n\n  \\\n# comment\n\\\nkey=v,\\\n\nlast=1\n");
         assert_eq!(p.iter().collect::<Vec<_>>(), [("key", "v,"), ("last", "1")]);
     }
 
     #[test]
-    fn every_end_of_line_ends_a_line_and_the_last_value_wins() {
+    fn accepts_all_line_endings_and_the_last_value_wins() {
         let p = Properties::parse(b"a=1\r\nb=2\rc=3\na=4");
         assert_eq!(p.iter().collect::<Vec<_>>(), [("a", "4"), ("b", "2"), ("c", "3")]);
     }
 
     #[test]
-    fn writing_escapes_what_reading_would_take_apart() {
+    fn escapes_special_characters_when_writing() {
         let p: Properties = [("a key", " v = \u{e9}#")].into_iter().collect();
         assert_eq!(p.to_text(), "a\\ key=\\ v \\= \\u00E9\\#\n");
     }
 
     proptest! {
         #[test]
-        fn what_is_written_reads_back(entries in proptest::collection::vec((".{0,12}", ".{0,12}"), 0..8)) {
+        fn written_properties_round_trip(entries in proptest::collection::vec((".{0,12}", ".{0,12}"), 0..8)) {
             let p: Properties = entries.into_iter().collect();
             prop_assert_eq!(Properties::parse(p.to_text().as_bytes()), p);
         }
 
         #[test]
-        fn no_bytes_upset_the_parser(bytes in proptest::collection::vec(any::<u8>(), 0..200)) {
+        fn parsing_never_panics(bytes in proptest::collection::vec(any::<u8>(), 0..200)) {
             Properties::parse(&bytes);
         }
     }

@@ -1,19 +1,19 @@
-//! The one way to sort rows. The standard library compiles its sort anew for every type and closure, 7 KB each time; here it is
-//! compiled once, for the rows' places.
+//! A shared sort that keeps the binary small. The standard library's sort is instantiated for every type and closure,
+//! at 7 KB each. This one is compiled once and sorts indexes.
 
 use std::cmp::Ordering;
 
-/// Stable sorts for what is not on the way of a request.
+/// Stable sorts for code that is not on the request path.
 pub trait SortRows<T> {
-    /// As [`slice::sort_by`].
+    /// Sorts like [`slice::sort_by`].
     fn sort_rows_by(&mut self, compare: impl FnMut(&T, &T) -> Ordering);
 
-    /// As [`slice::sort_by_key`].
+    /// Sorts like [`slice::sort_by_key`].
     fn sort_rows_by_key<K: Ord>(&mut self, mut key: impl FnMut(&T) -> K) {
         self.sort_rows_by(|a, b| key(a).cmp(&key(b)));
     }
 
-    /// As [`slice::sort`].
+    /// Sorts like [`slice::sort`].
     fn sort_rows(&mut self)
     where
         T: Ord,
@@ -29,14 +29,14 @@ impl<T> SortRows<T> for [T] {
     }
 }
 
-/// For each place, where the row stands that belongs there.
+/// Returns, for each position, the index of the row that belongs there.
 fn order_of(len: usize, compare: &mut dyn FnMut(usize, usize) -> Ordering) -> Vec<usize> {
     let mut order: Vec<usize> = (0..len).collect();
     order.sort_by(|a, b| compare(*a, *b));
     order
 }
 
-/// Brings rows into that order, cycle by cycle.
+/// Applies the permutation in place, one cycle at a time.
 fn arrange(mut order: Vec<usize>, swap: &mut dyn FnMut(usize, usize)) {
     for start in 0..order.len() {
         let mut place = start;
@@ -56,7 +56,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn every_short_list_comes_out_as_from_the_stable_sort() {
+    fn matches_the_stable_sort_for_all_short_lists() {
         for len in 0..=6 {
             for keys in 0..5u32.pow(len) {
                 let mut rows: Vec<_> = (0..len).map(|at| (keys / 5u32.pow(at) % 5, at)).collect();

@@ -1,8 +1,8 @@
-//! The arithmetic of SCRAM (RFC 5802, RFC 7677): what is kept of a password, so that nobody who reads it can log in.
+//! SCRAM key derivation (RFC 5802, RFC 7677). The stored keys are not enough to authenticate as the user.
 
 use sha2::{Digest, Sha256, Sha512};
 
-/// A SCRAM mechanism of Kafka.
+/// A SCRAM mechanism that Kafka supports.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ScramMechanism {
     /// `SCRAM-SHA-256`.
@@ -12,17 +12,17 @@ pub enum ScramMechanism {
 }
 
 impl ScramMechanism {
-    /// The fewest iterations that a credential may have.
+    /// Minimum iteration count of a credential.
     pub const MIN_ITERATIONS: i32 = 4096;
-    /// The most iterations that a credential may have.
+    /// Maximum iteration count of a credential.
     pub const MAX_ITERATIONS: i32 = 16_384;
 
-    /// The mechanism of a name as SASL has it.
+    /// Returns the mechanism with this SASL name.
     pub fn from_name(name: &str) -> Option<ScramMechanism> {
         [ScramMechanism::Sha256, ScramMechanism::Sha512].into_iter().find(|mechanism| mechanism.name() == name)
     }
 
-    /// Its name in SASL.
+    /// Returns the SASL name.
     pub const fn name(self) -> &'static str {
         match self {
             ScramMechanism::Sha256 => "SCRAM-SHA-256",
@@ -30,7 +30,7 @@ impl ScramMechanism {
         }
     }
 
-    /// Its number in requests and records.
+    /// Returns the code used in requests and metadata records.
     pub const fn code(self) -> i8 {
         match self {
             ScramMechanism::Sha256 => 1,
@@ -38,7 +38,7 @@ impl ScramMechanism {
         }
     }
 
-    /// `Hi(password, salt, iterations)`: the password, made costly to guess.
+    /// Computes `SaltedPassword`, which is `Hi(password, salt, iterations)`.
     pub fn salted_password(self, password: &[u8], salt: &[u8], iterations: i32) -> Vec<u8> {
         let mut last = self.hmac(password, &[salt, &1u32.to_be_bytes()]);
         let mut sum = last.clone();
@@ -49,22 +49,22 @@ impl ScramMechanism {
         sum
     }
 
-    /// What the client proves that it knows.
+    /// Computes `ClientKey`, which the client proves that it knows.
     pub fn client_key(self, salted_password: &[u8]) -> Vec<u8> {
         self.hmac(salted_password, &[b"Client Key"])
     }
 
-    /// What the server keeps to check the client's proof.
+    /// Computes `StoredKey`, with which the server verifies the client's proof.
     pub fn stored_key(self, client_key: &[u8]) -> Vec<u8> {
         self.hash(&[client_key])
     }
 
-    /// What the server proves that it knows.
+    /// Computes `ServerKey`, which the server proves that it knows.
     pub fn server_key(self, salted_password: &[u8]) -> Vec<u8> {
         self.hmac(salted_password, &[b"Server Key"])
     }
 
-    /// HMAC (RFC 2104) of a message in parts.
+    /// Computes the HMAC (RFC 2104) of the concatenation of `parts`.
     pub fn hmac(self, key: &[u8], parts: &[&[u8]]) -> Vec<u8> {
         let size = match self {
             ScramMechanism::Sha256 => 64,
@@ -101,7 +101,7 @@ mod tests {
     }
 
     #[test]
-    fn the_exchange_of_rfc_7677_comes_out() {
+    fn matches_the_rfc_7677_exchange() {
         let scram = ScramMechanism::Sha256;
         let salt = base64_decode("W22ZaJ0SNY7soEsUEjb6gQ==").unwrap();
         let salted = scram.salted_password(b"pencil", &salt, 4096);
@@ -117,7 +117,7 @@ mod tests {
     }
 
     #[test]
-    fn hmacs_of_rfc_4231_come_out() {
+    fn matches_the_rfc_4231_hmacs() {
         let (key, text) = (b"Jefe".as_slice(), b"what do ya want for nothing?".as_slice());
         assert_eq!(
             hex(&ScramMechanism::Sha256.hmac(key, &[text])),

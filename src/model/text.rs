@@ -1,22 +1,22 @@
-//! Texts that a person saved: in which letters, and with which mark in front. What says how it is to be read is read so;
-//! what does not is refused with the way to save it, for a guess would change what it says.
+//! Encoding detection for user-edited text files. A file whose encoding is recognizable is decoded. Any other is
+//! rejected with a hint on how to save it, because a wrong guess would change its content.
 
 use std::borrow::Cow;
 
-/// The mark that editors put before UTF-8.
+/// The UTF-8 byte order mark.
 pub const UTF8_MARK: &[u8] = b"\xef\xbb\xbf";
 
-/// Which byte of a letter of UTF-16 comes first.
+/// The byte order of UTF-16.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ByteOrder {
-    /// The lower one, as Windows has it.
+    /// Little-endian, as on Windows.
     Little,
-    /// The higher one.
+    /// Big-endian.
     Big,
 }
 
 impl ByteOrder {
-    /// The number that two bytes make.
+    /// Decodes two bytes as a code unit.
     pub const fn unit(self, pair: [u8; 2]) -> u16 {
         match self {
             ByteOrder::Little => u16::from_le_bytes(pair),
@@ -25,21 +25,21 @@ impl ByteOrder {
     }
 }
 
-/// What the first bytes say about the rest.
+/// The encoding that a text's first bytes indicate.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Letters {
-    /// Nothing: bytes as they are.
+    /// No indication.
     Unmarked,
-    /// UTF-8 behind a mark.
+    /// UTF-8 with a byte order mark.
     MarkedUtf8,
-    /// UTF-16; how many bytes of mark stand in front.
+    /// UTF-16, with the length of its byte order mark.
     Utf16(ByteOrder, usize),
-    /// UTF-32, which nobody means to write.
+    /// UTF-32, which is not supported.
     Utf32,
 }
 
 impl Letters {
-    /// Looks at the beginning of a text, or at the whole of it.
+    /// Detects the encoding from the start of a text, or from all of it.
     pub fn of(bytes: &[u8]) -> Letters {
         match bytes {
             [0xef, 0xbb, 0xbf, ..] => Letters::MarkedUtf8,
@@ -51,8 +51,9 @@ impl Letters {
     }
 }
 
-/// The byte order of UTF-16 without a mark. Zero bytes tell it: they stand on one side of the pairs only, beside letters and
-/// not beside other numbers, and beside every end of a line. Without such an end all letters must be plain ones.
+/// Detects UTF-16 without a byte order mark, and returns its byte order. Zero bytes must appear on only one side of the
+/// pairs, only next to printable characters or whitespace, and next to every line feed. Without a line feed, all
+/// characters must be Latin-1.
 fn unmarked_order(bytes: &[u8]) -> Option<ByteOrder> {
     memchr::memchr(0, bytes)?;
     let breaks = memchr::memchr_iter(b'\n', bytes).count();
@@ -75,41 +76,41 @@ fn unmarked_order(bytes: &[u8]) -> Option<ByteOrder> {
     [ByteOrder::Little, ByteOrder::Big].into_iter().find(|order| is_text(*order))
 }
 
-/// Why bytes cannot be read as a text.
+/// The reason why bytes cannot be decoded as text.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum NotText {
-    /// Neither UTF-8 nor marked as anything else.
-    #[error("line {line} is not UTF-8: it has the byte 0x{byte:02x}, as Latin-1 and Windows-1252 write letters")]
+    /// Invalid UTF-8, with no indication of another encoding.
+    #[error("line {line} is not UTF-8: it contains the byte 0x{byte:02x}, which suggests Latin-1 or Windows-1252")]
     Letters {
-        /// Where, from 1.
+        /// The line number, starting at 1.
         line: usize,
         /// The byte.
         byte: u8,
     },
-    /// Zero bytes.
-    #[error("line {0} has a zero byte, which no text has")]
+    /// A zero byte in this line.
+    #[error("line {0} contains a zero byte, so the file is not text")]
     Zero(usize),
-    /// Half a letter of UTF-16.
-    #[error("it is UTF-16, and damaged in line {0}")]
+    /// Invalid UTF-16 in this line.
+    #[error("line {0} is not valid UTF-16")]
     Damaged(usize),
-    /// The same in a stream, which has no lines yet.
-    #[error("it is UTF-16 that breaks off within a letter")]
+    /// Truncated UTF-16 in a stream, where there are no line numbers.
+    #[error("the UTF-16 input ends in the middle of a character")]
     HalfLetter,
     /// UTF-32.
     #[error("it is saved as UTF-32")]
     Utf32,
-    /// UTF-16, where others than this program read the file too.
+    /// UTF-16 in a file that other programs also read.
     #[error("it is saved as UTF-16, which Kafka does not read")]
     Utf16,
 }
 
 impl NotText {
-    /// What to do about it.
-    pub const HINT: &'static str = "save it as UTF-8: editors have it under \"Save as\", PowerShell as `Out-File -Encoding utf8`, \
-         and `iconv -f FROM -t UTF-8` rewrites a file";
+    /// The hint for all of these errors.
+    pub const HINT: &'static str = "save it as UTF-8: use \"Save as\" in an editor, `Out-File -Encoding utf8` in PowerShell, or `iconv -f FROM \
+         -t UTF-8`";
 }
 
-/// The text that the bytes are, without a mark in front.
+/// Decodes bytes as text and strips any byte order mark.
 pub fn decode(bytes: &[u8]) -> Result<Cow<'_, str>, NotText> {
     let body = match Letters::of(bytes) {
         Letters::Utf32 => return Err(NotText::Utf32),
@@ -142,7 +143,7 @@ fn utf16(bytes: &[u8], order: ByteOrder) -> Result<String, NotText> {
     if pairs.remainder().is_empty() { Ok(text) } else { Err(NotText::Damaged(line_of(&text))) }
 }
 
-/// The lines of a text, which end at `\n`, `\r\n` and `\r`.
+/// Splits text into lines at `\n`, `\r\n` and `\r`.
 pub fn lines(text: &str) -> impl Iterator<Item = &str> {
     let mut rest = text;
     std::iter::from_fn(move || {
@@ -169,7 +170,7 @@ mod tests {
     }
 
     #[test]
-    fn a_text_reads_the_same_however_it_says_that_it_was_saved() {
+    fn decodes_all_recognizable_encodings() {
         for text in ["topic,0,5\r\nthéme,1,7\n", "a", "{\"version\":1}", "один,два\n"] {
             assert_eq!(decode(text.as_bytes()).unwrap(), text);
             assert_eq!(decode(&[UTF8_MARK, text.as_bytes()].concat()).unwrap(), text);
@@ -181,7 +182,7 @@ mod tests {
     }
 
     #[test]
-    fn what_does_not_say_how_it_was_saved_is_refused_with_the_line() {
+    fn rejects_other_encodings_with_the_line_number() {
         assert_eq!(decode(b"a\nM\xfcller\n"), Err(NotText::Letters { line: 2, byte: 0xfc }));
         assert_eq!(decode(b"a\nb\0c\n"), Err(NotText::Zero(2)));
         assert_eq!(decode(b"\xff\xfea\0\n\0b"), Err(NotText::Damaged(2)));
@@ -196,7 +197,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn no_bytes_upset_the_reader(bytes in proptest::collection::vec(any::<u8>(), 0..64)) {
+        fn decoding_never_panics(bytes in proptest::collection::vec(any::<u8>(), 0..64)) {
             let _ = decode(&bytes);
         }
 

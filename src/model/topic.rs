@@ -1,4 +1,4 @@
-//! Topics, partitions, and the two hashes that place keys and groups.
+//! Topics, partitions, and the hashes that assign keys and groups to partitions.
 
 use std::fmt;
 use std::sync::Arc;
@@ -6,18 +6,18 @@ use std::sync::Arc;
 /// The index of a partition in its topic.
 pub type PartitionId = i32;
 
-/// The topic that holds groups and their offsets.
+/// The internal topic for group metadata and committed offsets.
 pub const OFFSETS_TOPIC: &str = "__consumer_offsets";
-/// The topic that holds transactions.
+/// The internal topic for transaction state.
 pub const TRANSACTIONS_TOPIC: &str = "__transaction_state";
-/// The topic that holds how far share groups are.
+/// The internal topic for share group state.
 pub const SHARE_STATE_TOPIC: &str = "__share_group_state";
 
 /// A legal topic name (`Topic.validate`): 1 to 249 of `[a-zA-Z0-9._-]`, neither `.` nor `..`. Cheap to clone.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct TopicName(Arc<str>);
 
-/// Why a name cannot be a topic's.
+/// The reason why a topic name is invalid.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum TopicNameError {
     /// The empty string.
@@ -29,16 +29,16 @@ pub enum TopicNameError {
     /// More than 249 characters: a partition directory must fit in a file name.
     #[error("the length of '{0}' is longer than the max allowed length 249")]
     TooLong(String),
-    /// A character outside the set.
+    /// A character that is not allowed.
     #[error("'{0}' contains one or more characters other than ASCII alphanumerics, '.', '_' and '-'")]
     BadCharacter(String),
 }
 
 impl TopicName {
-    /// Checks and takes a name.
+    /// Validates a topic name.
     ///
     /// # Errors
-    /// The rule that the name breaks, in the words of Kafka's own message.
+    /// The rule that the name violates, with Kafka's message.
     pub fn new(name: &str) -> Result<TopicName, TopicNameError> {
         if name.is_empty() {
             return Err(TopicNameError::Empty);
@@ -55,12 +55,12 @@ impl TopicName {
         Ok(TopicName(Arc::from(name)))
     }
 
-    /// The name.
+    /// Returns the name.
     pub fn as_str(&self) -> &str {
         &self.0
     }
 
-    /// Whether Kafka treats the topic as internal.
+    /// Returns whether Kafka treats the topic as internal.
     pub fn is_internal(&self) -> bool {
         matches!(&*self.0, OFFSETS_TOPIC | TRANSACTIONS_TOPIC | SHARE_STATE_TOPIC)
     }
@@ -94,7 +94,7 @@ pub struct TopicPartition {
 }
 
 impl TopicPartition {
-    /// Pairs the two.
+    /// Creates a topic partition.
     pub const fn new(topic: TopicName, partition: PartitionId) -> TopicPartition {
         TopicPartition { topic, partition }
     }
@@ -106,23 +106,24 @@ impl fmt::Display for TopicPartition {
     }
 }
 
-/// Java's `String.hashCode`: places groups and transactional ids on their coordinator's partition.
+/// Computes Java's `String.hashCode`, which assigns groups and transactional ids to coordinator partitions.
 pub fn java_string_hash(text: &str) -> i32 {
     text.encode_utf16().fold(0i32, |h, unit| h.wrapping_mul(31).wrapping_add(i32::from(unit)))
 }
 
-/// The partition of its internal topic that a group or a transactional id belongs to: `Utils.abs(hash) % n` of Kafka, where
+/// Returns the internal topic partition for a group or a transactional id. This is Kafka's `Utils.abs(hash) % n`, where
 /// the absolute value of the smallest integer is 0.
 pub fn partition_for_coordinator(key: &str, partitions: i32) -> PartitionId {
     java_string_hash(key).checked_abs().unwrap_or(0) % partitions.max(1)
 }
 
-/// The partition that the Java client's default partitioner gives a key: murmur2, sign bit masked.
+/// Returns the partition that the Java client's default partitioner chooses for a key: murmur2 with the sign bit
+/// masked.
 pub fn partition_for_key(key: &[u8], partitions: i32) -> PartitionId {
     (murmur2(key) & 0x7fff_ffff) % partitions.max(1)
 }
 
-/// `Utils.murmur2` of the Java client: seed 0x9747b28c, 32 bits.
+/// Computes the Java client's `Utils.murmur2`: 32 bits, with seed 0x9747b28c.
 fn murmur2(data: &[u8]) -> i32 {
     const M: u32 = 0x5bd1_e995;
     let mut h: u32 = 0x9747_b28c ^ (data.len() as u32);

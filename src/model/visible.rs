@@ -1,20 +1,20 @@
-//! Text that others chose, for a terminal: what would steer it is shown instead.
+//! Escaping of control characters, so that untrusted text is safe to print to a terminal.
 
 use std::borrow::Cow;
 use std::fmt::Write as _;
 
-/// Whether a terminal takes it for an order: control characters of both sets, and those that turn the direction of what
-/// follows.
+/// Returns whether a character can control a terminal: the C0 and C1 controls, and the bidirectional formatting
+/// characters.
 pub(crate) const fn steers(c: char) -> bool {
     matches!(c, '\0'..='\x1f' | '\x7f'..='\u{9f}' | '\u{200e}' | '\u{200f}' | '\u{202a}'..='\u{202e}' | '\u{2066}'..='\u{2069}')
 }
 
-/// A text of many lines: all that steers, but for tabs and ends of lines, is written as `\x1b`.
+/// Escapes control characters, such as `\x1b`, in multi-line text. Tabs and line feeds are kept.
 pub fn visible(text: &str) -> Cow<'_, str> {
     written(text, |c| steers(c) && !matches!(c, '\n' | '\t'))
 }
 
-/// The same for what has one line or one cell: it cannot begin another.
+/// Escapes all control characters, so that the text stays on one line or in one cell.
 pub fn visible_line(text: &str) -> Cow<'_, str> {
     written(text, steers)
 }
@@ -30,7 +30,7 @@ fn written(text: &str, hidden: impl Fn(char) -> bool) -> Cow<'_, str> {
             '\n' => out.push_str("\\n"),
             '\r' => out.push_str("\\r"),
             '\t' => out.push_str("\\t"),
-            // Writing to a string does not fail.
+            // Writing to a `String` cannot fail.
             c if u32::from(c) < 0x100 => _ = write!(out, "\\x{:02x}", u32::from(c)),
             c => _ = write!(out, "\\u{{{:x}}}", u32::from(c)),
         }
@@ -43,7 +43,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn orders_to_a_terminal_are_shown_and_letters_are_left_alone() {
+    fn escapes_control_characters_and_keeps_printable_ones() {
         assert_eq!(visible("x\x1b[31mred\x1b]0;title\x07"), "x\\x1b[31mred\\x1b]0;title\\x07");
         assert_eq!(visible("\u{9b}31m\x7f\u{202e}"), "\\x9b31m\\x7f\\u{202e}");
         assert!(matches!(visible("théme 名\tname\n"), Cow::Borrowed(_)));

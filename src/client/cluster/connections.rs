@@ -1,4 +1,4 @@
-//! Which connection a request takes, and how one is found where brokers are gone.
+//! Connection selection, and failover when brokers are unreachable.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -12,10 +12,10 @@ use crate::{ClientConfig, ClientError, Connection, Result, Work};
 use logbus_model::ErrorCode;
 
 impl Cluster {
-    /// The connection to where requests for `target` go.
+    /// Returns the connection for requests to `target`.
     ///
     /// # Errors
-    /// [`ClientError`] when it cannot be found or reached.
+    /// [`ClientError`] if the broker cannot be found or reached.
     pub fn connection<'a>(&'a self, target: Target<'a>) -> Work<'a, Result<Connection>> {
         Box::pin(self.reach(target))
     }
@@ -51,8 +51,8 @@ impl Cluster {
 }
 
 impl Cluster {
-    /// Administrative requests go to the broker that Metadata names as controller; in a KRaft cluster every broker
-    /// forwards them, so the first connection serves until somebody says NOT_CONTROLLER.
+    /// Returns the connection for admin requests, which go to the broker that Metadata reports as controller. In a
+    /// KRaft cluster every broker forwards them, so the first connection is used until a response has NOT_CONTROLLER.
     pub(super) async fn controller(&self) -> Result<Connection> {
         let entry = self.any().await?;
         let controller = {
@@ -67,7 +67,7 @@ impl Cluster {
             return Ok(entry);
         }
         match self.broker(controller).await {
-            // In a KRaft cluster it is any broker, chosen by chance, and may have gone or hang since.
+            // In a KRaft cluster the reported controller is a random broker, which may be down or unresponsive by now.
             Err(e) if e.is_unreachable() && self.inner.config.patience.is_some() => Ok(entry),
             answer => answer,
         }
@@ -99,10 +99,10 @@ impl Cluster {
         Ok(connection)
     }
 
-    /// The first of the list that is there, asked one after the other.
+    /// Tries the addresses in order and returns the first connection that succeeds.
     async fn one_of(&self, addresses: Vec<String>) -> Result<(String, Connection)> {
         let mut failures = Failures::default();
-        // Whoever has nobody beside it is waited for longer.
+        // Wait longer when there is no other broker to fall back to.
         let patience = self.inner.config.patience.map(|patience| patience * ALONE);
         for address in addresses {
             match self.open_within(&address, patience).await {
@@ -113,7 +113,7 @@ impl Cluster {
         Err(failures.into())
     }
 
-    /// The first that answers: each has a head start before the next one is asked too.
+    /// Returns the first connection that succeeds. Each address gets a head start before the next is tried in parallel.
     async fn first_of(&self, addresses: Vec<String>, patience: Duration) -> Result<(String, Connection)> {
         let mut failures = Failures::default();
         let mut waiting = addresses.into_iter();
@@ -134,7 +134,8 @@ impl Cluster {
             };
             match done {
                 (address, Ok(connection)) => {
-                    // The others find out meanwhile whether theirs is silent: that is asked for soon.
+                    // Let the other attempts finish. They detect unresponsive brokers, which later requests need to
+                    // know.
                     asked.detach_all();
                     return Ok((address, connection));
                 }
@@ -151,8 +152,12 @@ impl Cluster {
             address = known(&self.inner.view.lock());
         }
         let address = address.ok_or_else(|| {
-            let message = Some(format!("broker {id} is not registered, or fenced"));
-            ClientError::refused(format!("cannot ask broker {id}"), ErrorCode::BrokerNotAvailable, message)
+            let message = Some(format!("broker {id} is not registered or is fenced"));
+            ClientError::refused(
+                format!("cannot send a request to broker {id}"),
+                ErrorCode::BrokerNotAvailable,
+                message,
+            )
         })?;
         self.open(&address).await
     }
@@ -184,7 +189,7 @@ impl Cluster {
     }
 }
 
-/// Why none of several addresses is there.
+/// The errors from trying several addresses.
 #[derive(Default)]
 struct Failures {
     tried: Vec<(String, String)>,
@@ -192,11 +197,11 @@ struct Failures {
 }
 
 impl Failures {
-    /// Takes one more; what another address would not change is an error at once.
+    /// Records a failure. Returns the error at once if trying another address would not help.
     fn add(&mut self, error: ClientError) -> Result<()> {
         match error {
             ClientError::Unreachable { tried } => self.tried.extend(tried),
-            // It takes connections and says nothing, or hangs up: another one may be well.
+            // The broker accepts connections but does not respond, or it disconnects. Another broker may be healthy.
             e if e.is_unreachable() => self.silent = Some(e),
             e => return Err(e),
         }

@@ -1,4 +1,4 @@
-//! The two tasks of a connection: one writes requests, one hands each answer to who waits for it.
+//! A connection's two tasks: one writes requests, and the other delivers responses to their callers.
 
 use std::sync::Arc;
 
@@ -27,12 +27,12 @@ where
 
 async fn write_frames(mut socket: impl AsyncWrite + Unpin, mut frames: mpsc::UnboundedReceiver<Frame>) {
     while let Some(Frame { bytes, written }) = frames.recv().await {
-        // The reading side sees the same end of the connection and tells the waiting requests.
+        // The reader sees the same disconnect and fails the pending requests.
         if socket.write_all(&bytes).await.is_err() || socket.flush().await.is_err() {
             return;
         }
         if let Some(written) = written {
-            // Who asked may have gone.
+            // The caller may have dropped the receiver.
             let _ = written.send(());
         }
     }
@@ -44,13 +44,13 @@ async fn read_frames(mut socket: impl AsyncRead + Unpin, shared: Arc<Shared>, ma
         match read_frame(&mut socket, max_frame).await {
             Ok(frame) => {
                 let Some(pending) = shared.queue.lock().pending.pop_front() else {
-                    return shared.close("the broker answered what was not asked");
+                    return shared.close("the broker sent an unexpected response");
                 };
                 let correlation_id = frame.get(..4).and_then(|raw| raw.try_into().ok()).map(i32::from_be_bytes);
                 if correlation_id != Some(pending.correlation_id) {
-                    return shared.close("the broker answered out of order");
+                    return shared.close("the broker sent a response out of order");
                 }
-                // The asker may have given up; the order of the others is kept.
+                // The caller may have given up. The other responses stay in order.
                 let _ = pending.reply.send(frame);
             }
             Err(e) => return shared.close_for(&e),
@@ -58,9 +58,9 @@ async fn read_frames(mut socket: impl AsyncRead + Unpin, shared: Arc<Shared>, ma
     }
 }
 
-/// An answer begins as a TLS record does.
+/// The error for a response that starts like a TLS record.
 #[derive(Debug, thiserror::Error)]
-#[error("it answers with TLS")]
+#[error("the listener responded with TLS")]
 pub(super) struct IsTls;
 
 async fn read_frame(socket: &mut (impl AsyncRead + Unpin), max_frame: usize) -> std::io::Result<Bytes> {
@@ -72,12 +72,12 @@ async fn read_frame(socket: &mut (impl AsyncRead + Unpin), max_frame: usize) -> 
             return Err(std::io::Error::new(std::io::ErrorKind::InvalidData, IsTls));
         }
         let text = match &start {
-            b"HTTP" => "it answers with HTTP: not a Kafka listener?".to_owned(),
-            _ => format!("an answer of {len} bytes is more than the {max_frame} allowed: not a Kafka listener?"),
+            b"HTTP" => "the server responded with HTTP: not a Kafka listener?".to_owned(),
+            _ => format!("a response of {len} bytes exceeds the limit of {max_frame}: not a Kafka listener?"),
         };
         return Err(std::io::Error::new(std::io::ErrorKind::InvalidData, text));
     }
-    // Memory follows the bytes that arrive, not the length that was claimed.
+    // Allocate as bytes arrive, instead of trusting the declared length.
     let mut frame = BytesMut::with_capacity(len.min(1 << 20));
     while frame.len() < len {
         let missing = len - frame.len();

@@ -1,4 +1,4 @@
-//! Which version of a request both sides speak.
+//! API version negotiation.
 
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
@@ -7,12 +7,12 @@ use logbus_wire::api::ApiKey;
 use logbus_wire::messages::api_versions::ApiVersionsResponse;
 use logbus_wire::schema::Request;
 
-/// The versions a broker said it speaks.
+/// The API versions that a broker supports.
 #[derive(Clone, Debug, Default)]
 pub struct BrokerVersions {
-    /// By API key, known to this build or not.
+    /// Version ranges by API key, including keys that this build does not know.
     pub ranges: BTreeMap<i16, RangeInclusive<i16>>,
-    /// The whole answer, with the features.
+    /// The full response, including the features.
     pub response: ApiVersionsResponse,
 }
 
@@ -22,7 +22,7 @@ impl BrokerVersions {
         BrokerVersions { ranges, response }
     }
 
-    /// The newest version of `R` that both sides speak, not above `cap`.
+    /// Returns the latest version of `R` that both sides support, up to `cap`.
     pub fn pick<R: Request>(&self, cap: i16) -> Option<i16> {
         let theirs = self.ranges.get(&R::KEY.code())?;
         let version = (*theirs.end()).min(*R::VERSIONS.end()).min(cap);
@@ -30,8 +30,8 @@ impl BrokerVersions {
     }
 }
 
-/// The newest version in which a request still names topics by name: this client does not track topic ids, which a
-/// topic that is deleted and created again would change under it.
+/// Returns the latest version that still identifies topics by name. This client does not track topic ids, which change
+/// when a topic is deleted and recreated.
 pub(super) fn newest_by_name(key: ApiKey) -> i16 {
     match key {
         ApiKey::Produce | ApiKey::Fetch => 12,

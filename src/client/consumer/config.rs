@@ -1,4 +1,4 @@
-//! How a consumer reads, under the Java client's names.
+//! Consumer configuration, with the Java client's config names.
 
 use std::time::Duration;
 
@@ -6,37 +6,37 @@ use crate::assignor::Assignor;
 use crate::{ClientError, Isolation, Properties, Result};
 use logbus_model::TimestampMs;
 
-/// Where to begin in a partition.
+/// The position at which to start consuming a partition.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum StartAt {
-    /// The first record kept.
+    /// The log start offset.
     Earliest,
-    /// What comes from now on.
+    /// The end of the log.
     Latest,
     /// A given offset.
     Offset(i64),
-    /// So many records before the end.
+    /// This many records before the end.
     BeforeEnd(i64),
-    /// The first record at or after a time; the end when there is none.
+    /// The first record at or after a timestamp, or the end of the log if there is none.
     Time(TimestampMs),
 }
 
-/// How a group shares partitions out (`group.protocol`).
+/// The group protocol (`group.protocol`).
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum GroupProtocol {
-    /// Members join together, and one of them decides.
+    /// Members join together, and the group leader computes the assignment.
     #[default]
     Classic,
-    /// The coordinator decides, and members follow one by one (KIP-848).
+    /// The coordinator computes the assignment, and members reconcile incrementally (KIP-848).
     Consumer,
 }
 
-/// What the coordinator decides in groups of the consumer protocol.
+/// Configs that the coordinator controls under the consumer protocol.
 const CLASSIC_ONLY: &[&str] = &["partition.assignment.strategy", "heartbeat.interval.ms", "session.timeout.ms"];
-/// What the members decide among themselves in classic groups.
+/// Configs that do not apply to classic groups, whose members compute the assignment themselves.
 const CONSUMER_ONLY: &[&str] = &["group.remote.assignor"];
 
-/// How a consumer reads.
+/// The configuration of a consumer.
 #[derive(Clone, Debug)]
 pub struct ConsumerConfig {
     /// `group.id`.
@@ -45,7 +45,7 @@ pub struct ConsumerConfig {
     pub instance_id: Option<String>,
     /// `isolation.level`.
     pub isolation: Isolation,
-    /// `auto.offset.reset`; `None` makes a missing or lost position an error.
+    /// `auto.offset.reset`. With `None`, a missing or out-of-range position is an error.
     pub reset: Option<StartAt>,
     /// `fetch.min.bytes`.
     pub min_bytes: i32,
@@ -59,25 +59,25 @@ pub struct ConsumerConfig {
     pub auto_commit: Option<Duration>,
     /// `session.timeout.ms`.
     pub session_timeout: Duration,
-    /// `max.poll.interval.ms`: the time members have to join again.
+    /// `max.poll.interval.ms`: the time that members have to rejoin.
     pub rebalance_timeout: Duration,
     /// `heartbeat.interval.ms`.
     pub heartbeat: Duration,
-    /// `partition.assignment.strategy`: those that the group may choose from, the preferred one first.
+    /// `partition.assignment.strategy`: the supported assignors, in order of preference.
     pub assignors: Vec<Assignor>,
-    /// `exclude.internal.topics`: whether a pattern passes over the topics that brokers keep for themselves.
+    /// `exclude.internal.topics`: whether a pattern subscription skips internal topics.
     pub exclude_internal: bool,
     /// `group.protocol`.
     pub protocol: GroupProtocol,
-    /// `group.remote.assignor`: the coordinator's choice without it; for [`GroupProtocol::Consumer`].
+    /// `group.remote.assignor`, for [`GroupProtocol::Consumer`]. If unset, the coordinator chooses.
     pub remote_assignor: Option<String>,
-    /// Whether to keep what partitions come and go for [`Consumer::take_rebalances`]; `poll` then returns before it joins
-    /// the group again, and after.
+    /// Whether to record assignment changes for [`Consumer::take_rebalances`]. If set, `poll` returns both before and
+    /// after it rejoins the group.
     pub report_rebalances: bool,
 }
 
 impl Default for ConsumerConfig {
-    /// The Java consumer's defaults of 4.x.
+    /// Returns the defaults of the Java 4.x consumer.
     fn default() -> ConsumerConfig {
         ConsumerConfig {
             group: None,
@@ -102,10 +102,10 @@ impl Default for ConsumerConfig {
 }
 
 impl ConsumerConfig {
-    /// Takes what the properties say.
+    /// Creates a config from Java client properties.
     ///
     /// # Errors
-    /// [`ClientError::Config`] for a value that is not of its type, or has no meaning in the protocol of the group.
+    /// [`ClientError::Config`] for a value that is invalid or does not apply to the group protocol.
     pub fn from_properties(properties: &Properties) -> Result<ConsumerConfig> {
         let properties = &crate::config::resolve_own(properties)?;
         let mut config = ConsumerConfig::default();
@@ -114,14 +114,18 @@ impl ConsumerConfig {
         config.isolation = match properties.get("isolation.level") {
             None | Some("read_uncommitted") => Isolation::ReadUncommitted,
             Some("read_committed") => Isolation::ReadCommitted,
-            Some(other) => return Err(ClientError::Config(format!("isolation.level={other} is not a level"))),
+            Some(other) => {
+                return Err(ClientError::Config(format!(
+                    "invalid isolation.level={other}: expected read_uncommitted or read_committed"
+                )));
+            }
         };
         config.reset = match properties.get("auto.offset.reset") {
             None | Some("latest") => Some(StartAt::Latest),
             Some("earliest") => Some(StartAt::Earliest),
             Some("none") => None,
             Some(other) => {
-                let text = format!("auto.offset.reset={other} is none of earliest, latest, none");
+                let text = format!("invalid auto.offset.reset={other}: expected earliest, latest or none");
                 return Err(ClientError::Config(text));
             }
         };
@@ -140,7 +144,9 @@ impl ConsumerConfig {
             None | Some("classic") => GroupProtocol::Classic,
             Some("consumer") => GroupProtocol::Consumer,
             Some(other) => {
-                return Err(ClientError::Config(format!("group.protocol={other} is neither classic nor consumer")));
+                return Err(ClientError::Config(format!(
+                    "invalid group.protocol={other}: expected classic or consumer"
+                )));
             }
         };
         let set = |key: &str| properties.get(key).filter(|value| !value.is_empty());
@@ -163,7 +169,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn settings_of_the_other_group_protocol_are_refused() {
+    fn rejects_configs_of_the_other_group_protocol() {
         let refused = |pairs: &[(&str, &str)]| {
             let mut properties = Properties::default();
             pairs.iter().for_each(|(key, value)| properties.set(key, value));

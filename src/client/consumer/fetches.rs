@@ -1,4 +1,4 @@
-//! Asking leaders for records, and taking in what they answer.
+//! Sending Fetch requests and handling their responses.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Instant;
@@ -164,7 +164,7 @@ mod tests {
     use logbus_wire::batch::{BatchBuilder, BuilderOptions, RecordToWrite};
     use logbus_wire::messages::fetch::{FetchResponse, FetchableTopicResponse, PartitionData};
 
-    /// The first partition has a record, the second has lost what is asked for.
+    /// Returns a response with a record for the first partition and OFFSET_OUT_OF_RANGE for the second.
     fn answer() -> FetchResponse {
         let mut batch = BatchBuilder::new(BuilderOptions::default());
         batch.append(&RecordToWrite { value: Some(b"x"), ..RecordToWrite::default() });
@@ -177,7 +177,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn records_are_given_out_before_the_error_that_came_with_them() {
+    async fn delivers_records_before_an_error_in_the_same_response() {
         let cluster = scripted::cluster(|asked| match asked.key {
             ApiKey::Metadata => asked.metadata(&[scripted::topic("t", &[scripted::NODE; 2])]),
             ApiKey::Fetch => asked.answer(&answer()),
@@ -187,7 +187,7 @@ mod tests {
         let wanted = (0..2).map(|p| (("t".to_owned(), p), StartAt::Offset(0))).collect();
         let mut consumer = Consumer::assign(cluster.await, config, wanted).await.unwrap();
         let records = consumer.poll(Duration::from_secs(5)).await.unwrap();
-        assert_eq!(records.len(), 1, "a commit would pass over it otherwise");
+        assert_eq!(records.len(), 1, "otherwise a commit would skip the record");
         let error = consumer.poll(Duration::from_secs(5)).await.unwrap_err();
         assert_eq!(error.code(), Some(ErrorCode::OffsetOutOfRange));
     }

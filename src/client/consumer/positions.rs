@@ -1,4 +1,4 @@
-//! Where reading begins, and where it goes on when a position is not in the log any more.
+//! Initial positions, and offset reset when a position is out of range.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Instant;
@@ -11,13 +11,13 @@ use logbus_model::ErrorCode;
 
 type Found = BTreeMap<At, Result<FoundOffset, ErrorCode>>;
 
-/// How far a partition is read.
+/// The consumer's position in a partition.
 #[derive(Debug)]
 pub(super) struct Position {
     pub(super) fetch: i64,
     pub(super) consumed: i64,
     pub(super) busy: bool,
-    /// The place to begin at, until a leader has said which offset that is.
+    /// The start position, until the leader has resolved it to an offset.
     pub(super) start: Option<StartAt>,
 }
 
@@ -32,13 +32,14 @@ impl Position {
 }
 
 impl Consumer {
-    /// Positions of partitions that were named: each has to be there, and to have a leader.
+    /// Resolves the positions of manually assigned partitions. Each must exist and have a leader.
     pub(super) async fn resolve(&self, wanted: Vec<(At, StartAt)>) -> Result<BTreeMap<At, Position>> {
         let topics: BTreeSet<&String> = wanted.iter().map(|((t, _), _)| t).collect();
         for topic in topics {
             let known = self.cluster.topic(topic, true).await?.partitions.len() as i32;
             if let Some(((_, p), _)) = wanted.iter().find(|((t, p), _)| t == topic && !(0..known).contains(p)) {
-                let text = format!("there is no partition {p}: it has {known}");
+                let text =
+                    format!("partition {p} does not exist: the topic has {}", logbus_model::plural(known, "partition"));
                 return Err(ClientError::refused(topic, ErrorCode::UnknownTopicOrPartition, Some(text)));
             }
         }
@@ -49,7 +50,7 @@ impl Consumer {
         self.offsets_of(wanted).await?.into_iter().map(position).collect()
     }
 
-    /// Begins to read partitions that the group gave: where it stands, or where `auto.offset.reset` says.
+    /// Initializes the positions of newly assigned partitions from their committed offsets, or by `auto.offset.reset`.
     pub(super) async fn begin(&mut self, group: &str, share: &[At]) -> Result<()> {
         if share.is_empty() {
             return Ok(());
@@ -73,13 +74,12 @@ impl Consumer {
         self.find_starts().await
     }
 
-    /// Partitions whose position is gone go on where `auto.offset.reset` says.
+    /// Resets out-of-range positions according to `auto.offset.reset`.
     pub(super) async fn reset(&mut self, lost: &[At]) -> Result<()> {
         for at in lost {
             let Some(position) = self.positions.get_mut(at) else { continue };
             position.start = Some(self.config.reset.ok_or_else(|| {
-                let text =
-                    format!("offset {} is not in the log, and there is no place to fall back to", position.fetch);
+                let text = format!("offset {} is out of range, and no offset reset policy is set", position.fetch);
                 ClientError::refused(format!("{}-{}", at.0, at.1), ErrorCode::OffsetOutOfRange, Some(text))
             })?);
         }
@@ -87,8 +87,8 @@ impl Consumer {
         self.find_starts().await
     }
 
-    /// Asks for the offsets to begin at that are not known yet. A partition without leader is asked for again later, and
-    /// keeps none of the others from being read.
+    /// Looks up the start offsets that are still unknown. A partition without a leader is retried later and does not
+    /// block the others.
     pub(super) async fn find_starts(&mut self) -> Result<()> {
         let unknown = self.positions.iter().filter_map(|(at, position)| Some((at.clone(), position.start?)));
         let unknown: Vec<(At, StartAt)> = unknown.collect();
@@ -114,7 +114,7 @@ impl Consumer {
         Ok(())
     }
 
-    /// The offset that each place stands for, or why its leader does not say.
+    /// Resolves each start position to an offset, or to the leader's error code.
     async fn offsets_of(&self, wanted: Vec<(At, StartAt)>) -> Result<BTreeMap<At, Result<i64, ErrorCode>>> {
         let spec = |start: StartAt| match start {
             StartAt::Earliest => Some(OffsetAt::Earliest),
@@ -152,7 +152,7 @@ impl Consumer {
 }
 
 fn no_start((topic, partition): &At, code: ErrorCode) -> ClientError {
-    ClientError::refused(format!("cannot find the start of {topic}-{partition}"), code, None)
+    ClientError::refused(format!("cannot find the start offset of {topic}-{partition}"), code, None)
 }
 
 #[cfg(test)]
@@ -168,7 +168,7 @@ mod tests {
     };
     use logbus_wire::messages::offset_fetch::OffsetFetchResponse;
 
-    /// Every log begins at 7.
+    /// Returns a response in which every log starts at offset 7.
     fn starts(request: ListOffsetsRequest) -> ListOffsetsResponse {
         let topics = request.topics.into_iter().map(|topic| {
             let partition =
@@ -180,7 +180,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_partition_without_leader_waits_for_one_and_keeps_no_other_from_being_read() {
+    async fn a_leaderless_partition_does_not_block_the_others() {
         let leader = Arc::new(AtomicI32::new(-1));
         let told = Arc::clone(&leader);
         let cluster = scripted::cluster(move |asked| match asked.key {
@@ -200,6 +200,6 @@ mod tests {
         consumer.next_look = None;
         consumer.find_starts().await.unwrap();
         assert_eq!(offsets(&consumer), [7, 7]);
-        assert!(consumer.next_look.is_none(), "there is nothing left to ask for");
+        assert!(consumer.next_look.is_none(), "no offsets are left to look up");
     }
 }

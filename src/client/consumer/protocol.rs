@@ -1,5 +1,7 @@
-//! Membership in a group of the consumer protocol (KIP-848): the coordinator shares partitions out, and heartbeats join,
-//! keep and leave, and bring what this member gets. It keeps reading what stays its own while the group changes.
+//! Group membership under the consumer protocol (KIP-848).
+//!
+//! The coordinator computes the assignment. The member joins, stays and leaves through heartbeats, whose responses
+//! carry its assignment. During a rebalance it keeps consuming the partitions that it retains.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
@@ -11,47 +13,48 @@ use logbus_wire::messages::consumer_group_heartbeat::{
     ConsumerGroupHeartbeatRequest, ConsumerGroupHeartbeatRequestTopicPartitions, ConsumerGroupHeartbeatResponse,
 };
 
-/// The epoch that joins.
+/// The member epoch for joining the group.
 const JOIN: i32 = 0;
-/// The epoch that leaves.
+/// The member epoch for leaving the group.
 const LEAVE: i32 = -1;
-/// The epoch by which a static member says that it will come back.
+/// The member epoch with which a static member leaves temporarily.
 const PAUSE: i32 = -2;
 
 #[derive(Debug)]
 pub(super) struct ConsumerMember {
     cluster: Cluster,
     pub(super) group: String,
-    /// The member chooses its own id and keeps it.
+    /// The member id, which the member generates and keeps.
     pub(super) id: String,
     pub(super) epoch: i32,
     pub(super) instance_id: Option<String>,
     topics: Vec<String>,
     /// `group.remote.assignor`.
     assignor: Option<String>,
-    /// The time it has to give partitions up.
+    /// The time that the member has to revoke partitions.
     rebalance: Duration,
     pub(super) next_heartbeat: Instant,
-    /// What the coordinator gave last.
+    /// The latest assignment from the coordinator.
     assigned: BTreeSet<(Uuid, i32)>,
-    /// What it reads. The coordinator gives a partition to somebody else only when this member has said that it let go.
+    /// The partitions being consumed. The coordinator reassigns a partition only after this member acknowledges its
+    /// revocation.
     held: BTreeSet<At>,
     names: BTreeMap<Uuid, String>,
-    /// Whether `held` follows `assigned` as far as names are known.
+    /// Whether `owned` matches `assigned`, for the topics whose names are known.
     is_settled: bool,
-    /// Whether the coordinator has yet to hear of `held`.
+    /// Whether `owned` still has to be acknowledged to the coordinator.
     must_tell: bool,
-    /// Whether the last heartbeat was answered, so that what it said is known.
+    /// Whether the last heartbeat got a response, so that the coordinator is known to have received it.
     is_heard: bool,
-    /// When it began to join, or its assignment to change.
+    /// The time at which the current join or assignment change started.
     since: Option<Instant>,
 }
 
-/// The next step from what a member reads to what it was given.
+/// The next step in reconciling the owned partitions with the assignment.
 pub(super) enum Change {
-    /// These go, before anything comes.
+    /// Partitions to revoke. This happens before any are added.
     Gone(Vec<At>),
-    /// These come, maybe none.
+    /// Partitions to add, possibly none.
     Come(Vec<At>),
 }
 
@@ -84,7 +87,7 @@ impl ConsumerMember {
         }
     }
 
-    /// What every heartbeat has.
+    /// Returns a request with the fields that every heartbeat has.
     fn request(&self, epoch: i32) -> ConsumerGroupHeartbeatRequest {
         ConsumerGroupHeartbeatRequest {
             group_id: self.group.clone(),
@@ -95,7 +98,7 @@ impl ConsumerMember {
         }
     }
 
-    /// All that there is to say. To this the coordinator answers with the whole assignment, not only with a new one.
+    /// Returns a full heartbeat. The coordinator responds to it with the assignment even if that has not changed.
     fn everything(&self) -> ConsumerGroupHeartbeatRequest {
         ConsumerGroupHeartbeatRequest {
             rebalance_timeout_ms: i32::try_from(self.rebalance.as_millis()).unwrap_or(i32::MAX),
@@ -106,7 +109,7 @@ impl ConsumerMember {
         }
     }
 
-    /// What the coordinator does not know yet.
+    /// Returns a heartbeat with only the fields that the coordinator does not know yet.
     fn news(&self) -> ConsumerGroupHeartbeatRequest {
         if self.epoch == JOIN || !self.is_heard {
             return self.everything();
@@ -116,7 +119,7 @@ impl ConsumerMember {
     }
 
     fn owned(&self) -> Vec<ConsumerGroupHeartbeatRequestTopicPartitions> {
-        // Of a topic that was deleted and made again there are two ids: what was given last counts.
+        // A recreated topic has two ids. The one in the latest assignment wins.
         let given = self.assigned.iter().filter_map(|(id, _)| Some((self.names.get(id)?, *id)));
         let ids: BTreeMap<&String, Uuid> = self.names.iter().map(|(id, name)| (name, *id)).chain(given).collect();
         let mut topics: BTreeMap<Uuid, Vec<i32>> = BTreeMap::new();
@@ -129,10 +132,10 @@ impl ConsumerMember {
         topics.into_iter().map(topic).collect()
     }
 
-    /// Tells the coordinator that this member lives and what it reads, and hears what it is to read.
+    /// Sends a heartbeat with the owned partitions and applies the assignment in the response.
     pub(super) async fn heartbeat(&mut self) -> Result<()> {
         let (news, everything) = (self.news(), self.everything());
-        // An answer that gets lost may have brought partitions, which are not told twice unless everything is said anew.
+        // A lost response may have carried an assignment, which is resent only after a full heartbeat.
         self.is_heard = false;
         if self.epoch == JOIN {
             self.since.get_or_insert_with(Instant::now);
@@ -140,11 +143,11 @@ impl ConsumerMember {
         let answer = self.cluster.request_anew(Target::Group(&self.group), &news, &everything).await?;
         match ErrorCode::from_code(answer.error_code) {
             ErrorCode::None => self.take(answer),
-            // The coordinator gave up on this member: it lets go of everything, and joins again.
+            // The member was fenced. It revokes all partitions and rejoins.
             ErrorCode::UnknownMemberId | ErrorCode::FencedMemberEpoch => self.fence(),
             code => return Err(ClientError::refused(format!("group {}", self.group), code, answer.error_message)),
         }
-        // Of a topic that was made a moment ago the brokers may know nothing yet.
+        // The brokers may not know a newly created topic yet.
         if self.has_unnamed() {
             let known = self.cluster.metadata(Topics::Named(&self.topics)).await?.topics;
             self.names.extend(known.into_iter().map(|(name, topic)| (topic.id, name)));
@@ -175,12 +178,12 @@ impl ConsumerMember {
         }
     }
 
-    /// Whether the coordinator took it in, and has not given up on it as far as it knows.
+    /// Returns whether the member has joined and, as far as it knows, has not been fenced.
     pub(super) const fn has_joined(&self) -> bool {
         self.epoch != JOIN
     }
 
-    /// What it read may belong to somebody else already.
+    /// Marks the member as fenced. Its partitions may already belong to another member.
     pub(super) fn fence(&mut self) {
         self.epoch = JOIN;
         self.assigned.clear();
@@ -188,7 +191,7 @@ impl ConsumerMember {
         self.next_heartbeat = Instant::now();
     }
 
-    /// What is to be done before the coordinator hears the next word; nothing when this member reads what it was given.
+    /// Returns the next reconciliation step to take before the next heartbeat, or `None` if the member is reconciled.
     pub(super) fn change(&self) -> Option<Change> {
         if self.is_settled {
             return None;
@@ -203,15 +206,15 @@ impl ConsumerMember {
         }
     }
 
-    /// Notes that it does not read these any more.
+    /// Records that these partitions were revoked.
     fn let_go(&mut self, gone: &[At]) {
         self.held.retain(|at| !gone.contains(at));
-        // Who was fenced has nothing to wait for before it joins again, once it let go of everything.
+        // A fenced member can rejoin as soon as it has revoked all partitions.
         self.is_settled = self.epoch == JOIN && self.held.is_empty();
     }
 
-    /// Notes that it reads these too, which ends a change: the coordinator hears of it at once. Gives the time that the
-    /// change took.
+    /// Records that these partitions were added, which completes the reconciliation, and schedules an immediate
+    /// acknowledgement. Returns how long the reconciliation took.
     fn take_up(&mut self, come: &[At]) -> Duration {
         self.held.extend(come.iter().cloned());
         self.is_settled = true;
@@ -220,8 +223,8 @@ impl ConsumerMember {
         self.since.take().map_or(Duration::ZERO, |since| since.elapsed())
     }
 
-    /// Leaves, so that others get its partitions at once. A static member keeps them until its session ends. Whatever the
-    /// coordinator says to that, this member is out: it may have been expelled before.
+    /// Leaves the group, so that the partitions are reassigned at once. A static member keeps them until its session
+    /// expires. Error codes in the response are ignored, because the member may already have been removed.
     pub(super) async fn leave(&mut self) -> Result<()> {
         if !self.has_joined() {
             return Ok(());
@@ -233,7 +236,7 @@ impl ConsumerMember {
 }
 
 impl Consumer {
-    /// Brings what is read in line with what the coordinator gave, and says so to it.
+    /// Reconciles the consumed partitions with the assignment and acknowledges the result to the coordinator.
     pub(super) async fn follow_assignment(&mut self) -> Result<()> {
         loop {
             let Some(Member::Consumer(member)) = &mut self.member else { return Ok(()) };
@@ -307,7 +310,7 @@ mod tests {
     }
 
     #[test]
-    fn a_member_lets_go_before_it_takes_up_and_tells_what_it_reads() {
+    fn revokes_before_assigning_and_acknowledges_owned_partitions() {
         let mut member = member();
         assert!(member.news().topic_partitions.is_some_and(|held| held.is_empty()));
         member.take(given(1, &[0, 1]));
@@ -317,14 +320,14 @@ mod tests {
         assert_eq!(member.news().topic_partitions.unwrap()[0].partitions, [0, 1]);
 
         member.take(given(2, &[1, 2]));
-        assert!(member.news().topic_partitions.is_none(), "what it reads now is known");
+        assert!(member.news().topic_partitions.is_none(), "the coordinator already knows the owned partitions");
         assert!(matches!(member.change(), Some(Change::Gone(gone)) if gone == at(&[0])));
         member.let_go(&at(&[0]));
         assert!(matches!(member.change(), Some(Change::Come(come)) if come == at(&[2])));
     }
 
     #[test]
-    fn a_fenced_member_lets_go_of_everything_and_joins_again() {
+    fn a_fenced_member_revokes_all_partitions_and_rejoins() {
         let mut member = member();
         member.take(given(4, &[0]));
         member.take_up(&at(&[0]));
@@ -336,7 +339,7 @@ mod tests {
     }
 
     #[test]
-    fn an_assignment_that_is_told_again_changes_nothing_but_for_who_joins() {
+    fn a_repeated_assignment_is_ignored_unless_joining() {
         let mut member = member();
         member.take(given(1, &[]));
         assert!(matches!(member.change(), Some(Change::Come(come)) if come.is_empty()));
@@ -346,7 +349,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn partitions_whose_announcement_got_lost_are_told_again() {
+    async fn recovers_an_assignment_from_a_lost_response() {
         let mut heartbeats = 0;
         let cluster = scripted::cluster(move |asked| {
             if asked.key != ApiKey::ConsumerGroupHeartbeat {
@@ -359,7 +362,8 @@ mod tests {
                 && request.topic_partitions.is_some();
             match heartbeats {
                 1 => asked.answer(&given(1, &[0])),
-                // It gives another partition, and the connection ends before the member hears of it.
+                // The coordinator assigns another partition, but the connection closes before the member gets the
+                // response.
                 2 => None,
                 _ if says_everything => asked.answer(&given(2, &[0, 1])),
                 _ => asked.answer(&ConsumerGroupHeartbeatResponse { member_epoch: 2, ..Default::default() }),
@@ -372,7 +376,7 @@ mod tests {
         assert!(matches!(member.change(), Some(Change::Come(come)) if come == at(&[1])));
     }
     #[tokio::test]
-    async fn a_member_that_was_expelled_may_leave() {
+    async fn a_removed_member_can_leave() {
         let cluster = scripted::cluster(|asked| {
             let refused = ErrorCode::UnknownMemberId.code();
             let answer = ConsumerGroupHeartbeatResponse { error_code: refused, ..Default::default() };
@@ -383,13 +387,13 @@ mod tests {
         member.leave().await.unwrap();
     }
     #[test]
-    fn a_member_that_is_fenced_while_it_gives_up_some_partitions_gives_up_the_rest_too() {
+    fn a_member_fenced_during_revocation_revokes_the_rest() {
         let mut member = member();
         member.take(given(1, &[0, 1]));
         member.take_up(&at(&[0, 1]));
         member.take(given(2, &[1]));
         assert!(matches!(member.change(), Some(Change::Gone(gone)) if gone == at(&[0])));
-        // What it read is committed before it lets go: there it hears of it.
+        // The member commits before it revokes, and the commit response reports that it is fenced.
         member.fence();
         member.let_go(&at(&[0]));
         assert!(matches!(member.change(), Some(Change::Gone(gone)) if gone == at(&[1])));
@@ -397,7 +401,7 @@ mod tests {
         assert!(member.change().is_none());
     }
     #[tokio::test]
-    async fn a_member_that_is_fenced_while_it_commits_does_not_join_before_it_has_let_go() {
+    async fn a_member_fenced_during_a_commit_revokes_before_rejoining() {
         let mut heartbeats = 0;
         let cluster = scripted::cluster(move |asked| match asked.key {
             ApiKey::OffsetCommit => {

@@ -9,10 +9,10 @@ use logbus_wire::messages::join_group::JoinGroupResponse;
 use logbus_wire::messages::offset_fetch::OffsetFetchResponse;
 use logbus_wire::messages::sync_group::SyncGroupResponse;
 
-/// More than one request is tried again by itself.
+/// More failures than the retries of a single request cover.
 const UNANSWERED: usize = 20;
 
-/// A coordinator that gives a member its partition, which has no leader, and sends it to join again at each heartbeat.
+/// Acts as a coordinator that assigns one leaderless partition and triggers a rebalance on every heartbeat.
 fn coordinate(asked: &Asked) -> Option<Bytes> {
     match asked.key {
         ApiKey::Metadata => asked.metadata(&[scripted::topic("t", &[-1])]),
@@ -30,7 +30,7 @@ fn coordinate(asked: &Asked) -> Option<Bytes> {
 }
 
 #[tokio::test]
-async fn a_member_outlasts_a_coordinator_that_is_gone_at_any_step() {
+async fn a_member_survives_coordinator_loss_at_any_step() {
     for step in [ApiKey::Heartbeat, ApiKey::SyncGroup, ApiKey::OffsetFetch] {
         let (tell, answered) = std::sync::mpsc::channel();
         let mut tries = 0;
@@ -49,14 +49,17 @@ async fn a_member_outlasts_a_coordinator_that_is_gone_at_any_step() {
         while answered.try_recv().is_err() {
             consumer.poll(Duration::ZERO).await.unwrap();
             let must_join = matches!(&consumer.member, Some(Member::Classic(member)) if member.must_join);
-            assert!(must_join || consumer.positions().count() == 1, "{step:?}: it has a share and no position");
+            assert!(
+                must_join || consumer.positions().count() == 1,
+                "{step:?}: the member has an assignment but no position"
+            );
         }
         assert_eq!(consumer.positions().count(), 1, "{step:?}");
     }
 }
 
 #[tokio::test]
-async fn records_that_count_as_read_are_given_out_before_an_error() {
+async fn delivers_consumed_records_before_an_error() {
     let mut was_fetched = false;
     let scripted = scripted::cluster(move |asked| match asked.key {
         ApiKey::Metadata if was_fetched => Some(Bytes::new()),

@@ -1,11 +1,11 @@
-//! What protected names can lose, and by which requests.
+//! Detection of requests that can cause data loss for a topic or a group.
 
 use std::any::Any;
 
 use logbus_wire::messages as m;
 
-/// Settings by which records can go that are there: by age and size, by compaction, by the election of a replica that
-/// lacks them, with the remote copy. First those of topics, then the brokers' for all topics without their own.
+/// Configs that can remove existing records: through retention, compaction, unclean leader election, or deletion of the
+/// remote log. Topic configs come first, followed by the broker-level defaults.
 const LOSING: &[&str] = &[
     "cleanup.policy",
     "delete.retention.ms",
@@ -31,18 +31,18 @@ const SET: i8 = 0;
 /// `ElectionType.UNCLEAN`.
 const UNCLEAN: i8 = 1;
 
-/// What loses something by a request.
+/// A resource that a request can cause to lose data.
 pub(super) struct Loss<'a> {
-    /// A topic or a group.
+    /// `topic` or `group`.
     pub(super) kind: &'static str,
-    /// `None` for all of the kind.
+    /// The resource name, or `None` for all resources of this kind.
     pub(super) name: Option<&'a str>,
-    /// What does it, where that is not plain.
+    /// The cause, if it is not obvious from the request.
     pub(super) by: Option<&'a str>,
 }
 
-/// The topics and groups that lose something by a request: that are deleted, trimmed, set to another offset, or given
-/// settings or leaders that cost them records.
+/// Returns the topics and groups that can lose data through a request: by deletion, truncation, an offset reset, a
+/// config change or an unclean election.
 pub(super) fn losing(request: &dyn Any) -> Vec<Loss<'_>> {
     let plain = |kind| move |name| Loss { kind, name: Some(name), by: None };
     let of_group = |group, topics: Vec<_>| -> Vec<Loss<'_>> {
@@ -67,7 +67,7 @@ pub(super) fn losing(request: &dyn Any) -> Vec<Loss<'_>> {
     if let Some(r) = request.downcast_ref::<m::delete_share_group_offsets::DeleteShareGroupOffsetsRequest>() {
         return of_group(&r.group_id, r.topics.iter().map(|t| t.topic_name.as_str()).collect());
     }
-    // Without a generation it is not a member that commits, but somebody who moves the group.
+    // A commit without a generation is an offset reset from outside the group, not a member's commit.
     if let Some(r) = request.downcast_ref::<m::offset_commit::OffsetCommitRequest>()
         && r.generation_id_or_member_epoch < 0
     {
@@ -82,21 +82,21 @@ pub(super) fn losing(request: &dyn Any) -> Vec<Loss<'_>> {
         return losses.flatten().collect();
     }
     if let Some(r) = request.downcast_ref::<m::alter_configs::AlterConfigsRequest>() {
-        // What it does not name goes back to the default.
-        let by = "a change of all settings";
+        // AlterConfigs resets omitted configs to their defaults.
+        let by = "replacing all configs";
         return r.resources.iter().filter_map(|r| of_resource(r.resource_type, &r.resource_name, by)).collect();
     }
     if let Some(r) = request.downcast_ref::<m::elect_leaders::ElectLeadersRequest>()
         && r.election_type == UNCLEAN
     {
-        let by = Some("an unclean election");
+        let by = Some("an unclean leader election");
         let Some(topics) = &r.topic_partitions else { return vec![Loss { kind: "topic", name: None, by }] };
         return topics.iter().map(|t| Loss { kind: "topic", name: Some(&t.topic), by }).collect();
     }
     Vec::new()
 }
 
-/// Whether records can go by a setting that gets this value, or is taken away.
+/// Returns whether setting a config to `value`, or deleting it, can cause data loss.
 fn can_lose(name: &str, value: Option<&str>) -> bool {
     let is_safe = match name {
         "retention.ms" | "retention.bytes" | "log.retention.ms" | "log.retention.bytes" => value == Some("-1"),

@@ -1,4 +1,4 @@
-//! One partition's batches: open, ready, under way, and waiting to be sent again in their old order.
+//! The batches of one partition: open, ready, in flight, or waiting to be retried in their original order.
 
 use std::collections::{BTreeSet, VecDeque};
 use std::time::{Duration, Instant};
@@ -9,10 +9,10 @@ use crate::{ClientError, Result};
 use logbus_model::{ErrorCode, ProducerEpoch, Sequence};
 use logbus_wire::batch::{BatchBuilder, BatchHeader, BuilderOptions, HEADER_LEN, RecordToWrite, compute_crc};
 
-/// A batch as it goes over the wire, as often as it takes.
+/// An encoded batch, kept until it needs no more retries.
 #[derive(Debug)]
 pub(super) struct Batch {
-    /// Grows from batch to batch.
+    /// Increases with each batch.
     pub(super) id: u64,
     pub(super) bytes: Bytes,
     pub(super) count: i32,
@@ -26,22 +26,22 @@ pub(super) struct Lane {
     outstanding: BTreeSet<u64>,
     failed: Vec<Batch>,
     next_sequence: Sequence,
-    /// How often the producer's epoch was raised for this partition, and how often when the open batch was begun.
+    /// Number of epoch bumps for this partition: now, and when the open batch was started.
     raised: i16,
     opened_in: i16,
-    /// The epoch is to be raised once all that is under way has come back.
+    /// Whether to bump the epoch once all in-flight batches have completed.
     must_raise: bool,
-    /// Of the last batch before compression: the next one is likely to need as much.
+    /// Uncompressed size of the last batch, used as the initial capacity of the next.
     last_size: usize,
 }
 
 impl Lane {
-    /// Whether a record of `size` bytes would take the open batch past `batch_size`.
+    /// Returns whether a record of `size` bytes would take the open batch past `batch_size`.
     pub(super) fn would_overflow(&self, size: usize, batch_size: usize) -> bool {
         self.open.as_ref().is_some_and(|(b, _)| !b.is_empty() && b.uncompressed_size() + size > batch_size)
     }
 
-    /// Adds a record; gives whether the batch is full now.
+    /// Appends a record and returns whether the batch is now full.
     pub(super) fn append(&mut self, record: &RecordToWrite<'_>, options: BuilderOptions, batch_size: usize) -> bool {
         let idempotent = options.producer_id.0 >= 0;
         let base_sequence = if idempotent { self.next_sequence } else { Sequence::NONE };
@@ -57,12 +57,12 @@ impl Lane {
         builder.uncompressed_size() >= batch_size
     }
 
-    /// When the open batch got its first record.
+    /// Returns when the open batch got its first record.
     pub(super) fn opened_at(&self) -> Option<Instant> {
         self.open.as_ref().map(|(_, at)| *at)
     }
 
-    /// Makes the open batch ready; gives its bytes.
+    /// Closes the open batch and returns its size in bytes.
     pub(super) fn close(&mut self, next_batch: &mut u64) -> Result<usize> {
         let Some((builder, _)) = self.open.take() else { return Ok(0) };
         let count = builder.len() as i32;
@@ -82,8 +82,8 @@ impl Lane {
         Ok(size)
     }
 
-    /// The size of the batch to send next, if one may be sent now. Nothing new is sent while batches wait to be sent
-    /// again: the broker takes sequence numbers in order only.
+    /// Returns the size of the next batch, if one can be sent now. Nothing new is sent while batches await a retry,
+    /// because the broker accepts sequence numbers only in order.
     pub(super) fn sendable(&self, max_in_flight: usize) -> Option<usize> {
         let free = self.failed.is_empty() && self.outstanding.len() < max_in_flight;
         self.ready.front().filter(|_| free).map(|batch| batch.bytes.len())
@@ -96,26 +96,29 @@ impl Lane {
         Some(batch)
     }
 
-    /// Whether no older batch is under way or waits to be sent again.
+    /// Returns whether no older batch is in flight or awaiting a retry.
     pub(super) fn is_oldest(&self, batch: &Batch) -> bool {
         self.outstanding.first().is_none_or(|&id| id >= batch.id) && self.failed.iter().all(|b| b.id > batch.id)
     }
 
-    /// The batch's fate is known.
+    /// Marks a batch as completed, successfully or not.
     pub(super) fn done(&mut self, batch: &Batch) {
         self.outstanding.remove(&batch.id);
         self.requeue();
     }
 
-    /// The batch is to be sent again, once all that was under way with it has come back.
+    /// Schedules a batch for retry once all other in-flight batches have completed.
     pub(super) fn retry(&mut self, batch: Batch) {
         self.outstanding.remove(&batch.id);
         self.failed.push(batch);
         self.requeue();
     }
 
-    /// The log does not go on where the oldest batch begins, and nothing older is on its way to it: the topic was made anew,
-    /// or lost records. All that is left begins at sequence number 0 of the next epoch (KIP-360). Whether there is one.
+    /// Schedules an epoch bump, after which all remaining batches restart at sequence 0 (KIP-360). Returns `false` if
+    /// the epochs are exhausted.
+    ///
+    /// This is needed when the oldest batch is out of sequence and nothing older is in flight, which means that the
+    /// topic was recreated or lost records.
     pub(super) fn begin_epoch(&mut self, epoch: ProducerEpoch) -> bool {
         self.must_raise = epoch.0.checked_add(self.raised).is_some_and(|epoch| epoch < i16::MAX);
         self.must_raise
@@ -138,7 +141,7 @@ impl Lane {
         }
     }
 
-    /// Takes out all that is ready if its oldest batch is older than `timeout`.
+    /// Removes and returns all ready batches if the oldest is older than `timeout`.
     pub(super) fn take_expired(&mut self, timeout: Duration) -> Vec<Batch> {
         if self.ready.front().is_some_and(|batch| batch.closed_at.elapsed() > timeout) {
             self.ready.drain(..).collect()
@@ -147,8 +150,8 @@ impl Lane {
         }
     }
 
-    /// Drops all that was not sent, and begins again at sequence number 0; gives the bytes dropped. Nothing may be under
-    /// way.
+    /// Drops all unsent batches, restarts at sequence 0, and returns the number of bytes dropped. No batch may be in
+    /// flight.
     pub(super) fn begin_anew(&mut self) -> usize {
         let dropped = self.ready.drain(..).chain(self.failed.drain(..)).map(|batch| batch.bytes.len()).sum();
         self.open = None;
@@ -158,7 +161,7 @@ impl Lane {
     }
 }
 
-/// A batch as it is in a later epoch of its producer.
+/// Returns the batch rewritten for a later producer epoch.
 fn renumbered(bytes: &Bytes, raised: i16, base_sequence: Sequence) -> Bytes {
     let Ok(header) = BatchHeader::parse(bytes) else { return bytes.clone() };
     let producer_epoch = ProducerEpoch(header.producer_epoch.0 + raised);
@@ -193,7 +196,7 @@ mod tests {
     }
 
     #[test]
-    fn sequences_run_on_from_batch_to_batch() {
+    fn sequences_continue_across_batches() {
         let mut lane = lane_of(3);
         let sequences: Vec<i32> =
             std::iter::from_fn(|| lane.take()).map(|b| validate_crc(&b.bytes).unwrap().base_sequence.0).collect();
@@ -201,7 +204,7 @@ mod tests {
     }
 
     #[test]
-    fn failed_batches_go_first_and_in_order_once_all_came_back() {
+    fn retries_failed_batches_first_and_in_order() {
         let mut lane = lane_of(4);
         let (a, b, c) = (lane.take().unwrap(), lane.take().unwrap(), lane.take().unwrap());
         lane.retry(b);
@@ -214,7 +217,7 @@ mod tests {
     }
 
     #[test]
-    fn a_log_that_does_not_know_the_oldest_batch_gets_all_that_is_left_in_a_new_epoch() {
+    fn an_epoch_bump_renumbers_all_remaining_batches() {
         let mut lane = lane_of(4);
         let first = lane.take().unwrap();
         lane.done(&first);
@@ -230,11 +233,11 @@ mod tests {
             left.iter().map(|h| (h.producer_epoch.0, h.base_sequence.0)).collect::<Vec<_>>(),
             [(1, 0), (1, 2), (1, 4), (1, 6)]
         );
-        assert!(!lane.begin_epoch(ProducerEpoch(i16::MAX - 1)), "there is no other epoch");
+        assert!(!lane.begin_epoch(ProducerEpoch(i16::MAX - 1)), "the epochs are exhausted");
     }
 
     #[test]
-    fn no_more_batches_are_under_way_than_allowed() {
+    fn respects_the_in_flight_limit() {
         let mut lane = lane_of(3);
         lane.take();
         lane.take();

@@ -1,4 +1,4 @@
-//! A request for batches, and what its answer means for each.
+//! Building Produce requests and classifying their errors.
 
 use std::collections::BTreeMap;
 
@@ -19,7 +19,7 @@ pub(super) fn is_out_of_order(error: &ClientError) -> bool {
 pub(super) fn can_retry(error: &ClientError, batch: &Batch, lane: &Lane) -> bool {
     match error {
         error if is_out_of_order(error) => !lane.is_oldest(batch),
-        // The transaction before is not over for the brokers.
+        // The brokers have not completed the previous transaction yet.
         ClientError::Refused { code: ErrorCode::ConcurrentTransactions, .. } => true,
         ClientError::Refused { code, .. } => code.is_retriable(),
         other => other.is_unreachable(),

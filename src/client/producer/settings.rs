@@ -1,48 +1,47 @@
-//! Settings of a producer, under the Java client's names.
+//! Producer configuration, with the Java client's config names.
 
 use std::time::Duration;
 
 use crate::{ClientError, Properties, Result};
 use logbus_wire::compression::{Codec, Compression};
 
-/// How a producer batches and what it waits for.
+/// The configuration of a producer.
 #[derive(Clone, Debug)]
 pub struct ProducerConfig {
-    /// `acks`: 0, 1, or -1 for all in sync.
+    /// `acks`: 0, 1, or -1 for all in-sync replicas.
     pub acks: i16,
-    /// `enable.idempotence`: no duplicates and no reordering by retries.
+    /// `enable.idempotence`: retries cause no duplicates and no reordering.
     pub idempotent: bool,
     /// `compression.type`.
     pub compression: Compression,
-    /// `batch.size`: bytes of a batch before compression.
+    /// `batch.size`: the size of a batch before compression, in bytes.
     pub batch_size: usize,
-    /// `linger.ms`: how long a batch waits for more.
+    /// `linger.ms`: how long a batch waits for more records.
     pub linger: Duration,
     /// `max.request.size`.
     pub max_request_size: usize,
     /// `max.in.flight.requests.per.connection`.
     pub max_in_flight: usize,
-    /// `buffer.memory`: bytes that wait or are under way before `send` waits.
+    /// `buffer.memory`: maximum bytes queued or in flight before `send` blocks.
     pub buffer_memory: usize,
-    /// `delivery.timeout.ms`: how long a batch is tried.
+    /// `delivery.timeout.ms`: how long a batch is retried.
     pub delivery_timeout: Duration,
     /// `request.timeout.ms`, as the broker's limit on waiting for replicas.
     pub request_timeout_ms: i32,
-    /// Whether a batch that was not taken is sent again: not with `retries=0`.
+    /// Whether failed batches are retried. False with `retries=0`.
     pub retries: bool,
-    /// Whether what comes behind a batch that could not be delivered is sent all the same, and may so be all that is
-    /// there.
+    /// Whether to keep sending after a batch has failed, which can leave gaps.
     pub goes_on: bool,
     /// `transactional.id`: records are sent in transactions.
     pub transactional_id: Option<String>,
-    /// `transaction.timeout.ms`: how long a transaction may be open before its coordinator aborts it.
+    /// `transaction.timeout.ms`: how long a transaction may stay open before its coordinator aborts it.
     pub transaction_timeout_ms: i32,
-    /// Whether to keep what became of each batch for [`super::Producer::take_deliveries`].
+    /// Whether to record each batch's result for [`super::Producer::take_deliveries`].
     pub report_deliveries: bool,
 }
 
 impl Default for ProducerConfig {
-    /// The Java producer's defaults of 4.x.
+    /// Returns the defaults of the Java 4.x producer.
     fn default() -> ProducerConfig {
         ProducerConfig {
             acks: -1,
@@ -65,10 +64,11 @@ impl Default for ProducerConfig {
 }
 
 impl ProducerConfig {
-    /// Takes what the properties say; idempotence yields to an `acks` that excludes it, as in the Java client.
+    /// Creates a config from Java client properties. As in the Java client, idempotence is off by default if `acks`
+    /// conflicts with it.
     ///
     /// # Errors
-    /// [`ClientError::Config`] for a value that is not of its type, or idempotence asked for where it cannot be.
+    /// [`ClientError::Config`] for an invalid value, or if idempotence is enabled together with a conflicting config.
     pub fn from_properties(properties: &Properties) -> Result<ProducerConfig> {
         let properties = &crate::config::resolve_own(properties)?;
         let mut config = ProducerConfig::default();
@@ -85,16 +85,18 @@ impl ProducerConfig {
         }
         let asked = properties.flag("enable.idempotence")?;
         if asked == Some(true) && config.acks != -1 {
-            return Err(ClientError::Config("enable.idempotence=true needs acks=all".into()));
+            return Err(ClientError::Config("enable.idempotence=true requires acks=all".into()));
         }
         config.retries = properties.number::<i32>("retries")? != Some(0);
         if asked == Some(true) && !config.retries {
-            return Err(ClientError::Config("enable.idempotence=true needs retries".into()));
+            return Err(ClientError::Config("enable.idempotence=true requires retries greater than 0".into()));
         }
         config.idempotent = asked.unwrap_or(config.acks == -1 && config.retries);
         if let Some(name) = properties.get("compression.type") {
             let codec = Codec::from_name(name).ok_or_else(|| {
-                ClientError::Config(format!("compression.type={name} is none of none, gzip, snappy, lz4, zstd"))
+                ClientError::Config(format!(
+                    "invalid compression.type={name}: expected none, gzip, snappy, lz4 or zstd"
+                ))
             })?;
             config.compression = Compression::of(codec);
             let level = format!("compression.{name}.level");
@@ -107,7 +109,7 @@ impl ProducerConfig {
         config.max_in_flight = in_flight.unwrap_or(config.max_in_flight).max(1);
         if config.idempotent && config.max_in_flight > 5 {
             return Err(ClientError::Config(
-                "an idempotent producer allows max.in.flight.requests.per.connection up to 5".into(),
+                "max.in.flight.requests.per.connection must be at most 5 for an idempotent producer".into(),
             ));
         }
         config.buffer_memory = properties.number("buffer.memory")?.unwrap_or(config.buffer_memory);
@@ -136,7 +138,7 @@ mod tests {
     }
 
     #[test]
-    fn idempotence_is_the_default_and_yields_to_weaker_acks() {
+    fn idempotence_is_on_by_default_unless_acks_or_retries_conflict() {
         assert!(with(&[]).unwrap().idempotent);
         assert!(!with(&[("acks", "1")]).unwrap().idempotent);
         assert!(with(&[("acks", "1"), ("enable.idempotence", "true")]).is_err());
@@ -147,7 +149,7 @@ mod tests {
     }
 
     #[test]
-    fn the_runbooks_producer_properties_are_taken() {
+    fn reads_batching_and_compression_configs() {
         let config = with(&[("batch.size", "16384"), ("linger.ms", "5"), ("compression.type", "lz4")]).unwrap();
         assert_eq!((config.batch_size, config.linger.as_millis(), config.compression.codec), (16384, 5, Codec::Lz4));
         assert!(with(&[("compression.type", "rar")]).is_err());

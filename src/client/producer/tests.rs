@@ -7,7 +7,7 @@ use logbus_wire::messages::metadata::{MetadataResponse, MetadataResponseBroker};
 
 #[test]
 fn a_batch_that_is_due_does_not_wait_for_the_timer() {
-    // A runtime without a timer: to sleep on it, however shortly, is a panic.
+    // This runtime has no timer, so any sleep panics.
     let runtime = tokio::runtime::Builder::new_current_thread().build().unwrap();
     let config = ProducerConfig { linger: Duration::ZERO, idempotent: false, ..ProducerConfig::default() };
     let mut producer = Producer::new(Cluster::new(ClientConfig::new(vec![])), config);
@@ -21,7 +21,7 @@ fn a_batch_that_is_due_does_not_wait_for_the_timer() {
         let polled = driven.as_mut().poll(&mut Context::from_waker(Waker::noop()));
         assert!(matches!(polled, Poll::Ready(Ok(()))), "{polled:?}");
     }
-    assert!(producer.buffered > 0, "the batch is closed and looks for its leader");
+    assert!(producer.buffered > 0, "the batch is closed and waits for a leader");
 }
 
 #[tokio::test]

@@ -1,26 +1,28 @@
-//! Where a transactional producer stands: a pure machine that says what may be done next, and which partitions the
-//! coordinator must hear of. Two protocols: a producer names its partitions to the coordinator before it writes to them,
-//! or the brokers do so themselves and each transaction has an epoch of its own (KIP-890, `transaction.version` 2).
+//! The state machine of a transactional producer. It does no I/O: it validates each operation and tracks the partitions
+//! to add to the transaction.
+//!
+//! There are two protocols. Either the producer adds partitions at the coordinator before it writes to them, or the
+//! brokers add them and each transaction has its own epoch (KIP-890, `transaction.version` 2).
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::{ClientError, Result};
 use logbus_model::ErrorCode;
 
-/// How partitions join a transaction.
+/// The way in which partitions are added to a transaction.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Protocol {
-    /// AddPartitionsToTxn, before the first record.
+    /// The producer sends AddPartitionsToTxn before the first record.
     Named,
-    /// The leader adds its partition by the first record.
+    /// The leader adds the partition when it receives the first record.
     Implied,
 }
 
-/// The newest versions that go by [`Protocol::Named`]: those above mean the other one.
+/// The latest Produce version for [`Protocol::Explicit`]. Later versions imply the other protocol.
 pub(super) const NAMED_PRODUCE: i16 = 11;
-/// As [`NAMED_PRODUCE`], of EndTxn.
+/// The latest EndTxn version for [`Protocol::Explicit`].
 pub(super) const NAMED_END_TXN: i16 = 4;
-/// Clients send AddPartitionsToTxn in version 3 at most: those above are the brokers'.
+/// The latest AddPartitionsToTxn version for clients. Later versions are for brokers.
 pub(super) const CLIENT_ADD_PARTITIONS: i16 = 3;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -29,17 +31,17 @@ enum Phase {
     New,
     /// Between transactions.
     Ready,
-    /// In one.
+    /// In a transaction.
     Open,
 }
 
-/// The machine.
+/// The transaction state of a producer.
 #[derive(Debug)]
 pub(super) struct Transaction {
     id: String,
     protocol: Protocol,
     phase: Phase,
-    /// Partitions with records that the coordinator has not heard of.
+    /// Partitions that have records but are not yet added at the coordinator.
     unnamed: BTreeSet<(String, i32)>,
     /// Partitions that are in the transaction.
     joined: BTreeSet<(String, i32)>,
@@ -59,7 +61,7 @@ impl Transaction {
         self.protocol
     }
 
-    /// A producer id was given: what was open before it is over.
+    /// Records that a producer id was assigned, which ends any earlier transaction.
     pub(super) fn initialized(&mut self, protocol: Protocol) {
         self.protocol = protocol;
         self.phase = Phase::Ready;
@@ -67,7 +69,7 @@ impl Transaction {
         self.joined.clear();
     }
 
-    /// Begins a transaction; nobody else hears of it before the first record.
+    /// Begins a transaction. The coordinator learns of it only with the first record.
     pub(super) fn begin(&mut self) -> Result<()> {
         match self.phase {
             Phase::Ready => {
@@ -75,11 +77,11 @@ impl Transaction {
                 Ok(())
             }
             Phase::New => Err(self.refused("cannot begin a transaction", "the producer has no id yet")),
-            Phase::Open => Err(self.refused("cannot begin a transaction", "one is open")),
+            Phase::Open => Err(self.refused("cannot begin a transaction", "a transaction is already open")),
         }
     }
 
-    /// A record is about to go to a partition.
+    /// Records that a record is about to be sent to a partition.
     pub(super) fn touch(&mut self, topic: &str, partition: i32) -> Result<()> {
         if self.phase != Phase::Open {
             return Err(self.refused("cannot produce", "no transaction is open"));
@@ -94,7 +96,7 @@ impl Transaction {
         Ok(())
     }
 
-    /// The partitions that the coordinator must hear of before a record is sent to them, by topic.
+    /// Returns the partitions that must be added at the coordinator before records are sent to them, by topic.
     pub(super) fn to_name(&self) -> BTreeMap<String, Vec<i32>> {
         let mut topics: BTreeMap<String, Vec<i32>> = BTreeMap::new();
         for (topic, partition) in &self.unnamed {
@@ -103,7 +105,7 @@ impl Transaction {
         topics
     }
 
-    /// The coordinator has heard of these.
+    /// Records that the coordinator has added these partitions.
     pub(super) fn named(&mut self, topics: &BTreeMap<String, Vec<i32>>) {
         for (topic, partitions) in topics {
             for &partition in partitions {
@@ -114,15 +116,15 @@ impl Transaction {
         }
     }
 
-    /// Whether a transaction is open that the coordinator must be told the end of.
+    /// Checks that a transaction is open, and returns whether ending it requires an EndTxn request.
     pub(super) fn end(&self) -> Result<bool> {
         if self.phase != Phase::Open {
-            return Err(self.refused("cannot end a transaction", "none is open"));
+            return Err(self.refused("cannot end a transaction", "no transaction is open"));
         }
         Ok(!self.joined.is_empty())
     }
 
-    /// The transaction is over.
+    /// Records that the transaction has ended.
     pub(super) fn ended(&mut self) {
         self.phase = Phase::Ready;
         self.unnamed.clear();
@@ -146,7 +148,7 @@ mod tests {
     }
 
     #[test]
-    fn a_partition_is_named_once_before_its_first_record() {
+    fn adds_a_partition_once_before_its_first_record() {
         let mut transaction = ready(Protocol::Named);
         transaction.begin().unwrap();
         for partition in [0, 3, 0] {
@@ -162,25 +164,25 @@ mod tests {
         transaction.ended();
         transaction.begin().unwrap();
         transaction.touch("a", 3).unwrap();
-        assert_eq!(transaction.to_name().len(), 1, "the next transaction names it anew");
+        assert_eq!(transaction.to_name().len(), 1, "the next transaction adds the partition again");
     }
 
     #[test]
-    fn with_implied_partitions_nothing_is_named_but_the_end() {
+    fn the_implicit_protocol_sends_only_end_txn() {
         let mut transaction = ready(Protocol::Implied);
         transaction.begin().unwrap();
-        assert!(!transaction.end().unwrap(), "nobody has heard of an empty one");
+        assert!(!transaction.end().unwrap(), "an empty transaction needs no EndTxn");
         transaction.touch("a", 0).unwrap();
         assert!(transaction.to_name().is_empty() && transaction.end().unwrap());
     }
 
     #[test]
-    fn what_is_out_of_turn_is_refused_with_the_id() {
+    fn rejects_invalid_transitions_with_the_transactional_id() {
         let mut transaction = Transaction::new("orders-1".into());
         assert!(transaction.begin().unwrap_err().to_string().contains("no id yet (transactional.id orders-1)"));
         transaction.initialized(Protocol::Named);
         assert!(transaction.touch("a", 0).is_err() && transaction.end().is_err());
         transaction.begin().unwrap();
-        assert!(transaction.begin().unwrap_err().to_string().contains("one is open"));
+        assert!(transaction.begin().unwrap_err().to_string().contains("already open"));
     }
 }

@@ -1,4 +1,4 @@
-//! What a transactional producer asks its coordinator.
+//! Requests from a transactional producer to its coordinator.
 
 use super::transaction::{CLIENT_ADD_PARTITIONS, NAMED_END_TXN, Protocol, Transaction};
 use super::{Producer, TopicLanes};
@@ -10,17 +10,18 @@ use logbus_wire::messages::add_partitions_to_txn::{AddPartitionsToTxnRequest, Ad
 use logbus_wire::messages::end_txn::EndTxnRequest;
 use logbus_wire::messages::init_producer_id::InitProducerIdRequest;
 
-/// From which level of the feature on brokers add partitions to transactions themselves.
+/// The `transaction.version` level from which brokers add partitions to transactions themselves.
 const IMPLIED_FROM: i16 = 2;
-/// Two-phase commit begins above this version, which no client here asks for.
+/// The latest InitProducerId version without two-phase commit, which this client does not use.
 const PLAIN_INIT: i16 = 5;
 
 impl Producer {
-    /// Gets a producer id under the transactional id: an earlier producer with it is fenced, and what it left open is
-    /// aborted.
+    /// Gets a producer id for the transactional id. This fences any earlier producer with the same id and aborts its
+    /// open transaction.
     ///
     /// # Errors
-    /// [`ClientError`] when the producer has no transactional id, or the coordinator refuses or does not answer.
+    /// [`ClientError`] if the producer has no transactional id, or the coordinator returns an error or does not
+    /// respond.
     pub async fn init_transactions(&mut self) -> Result<()> {
         let id = self.transaction()?.id().to_owned();
         let request = InitProducerIdRequest {
@@ -40,34 +41,35 @@ impl Producer {
         Ok(())
     }
 
-    /// Begins a transaction: what is sent from here on is seen by readers of committed records once it is committed.
+    /// Begins a transaction. Its records become visible to `read_committed` consumers when it commits.
     ///
     /// # Errors
-    /// [`ClientError`] when one is open.
+    /// [`ClientError`] if a transaction is already open.
     pub fn begin_transaction(&mut self) -> Result<()> {
         self.transaction()?.begin()
     }
 
-    /// Waits until all was taken, and commits it.
+    /// Flushes all records and commits the transaction.
     ///
     /// # Errors
-    /// [`ClientError`] when something was not taken, and the transaction is to be aborted; or the coordinator refuses.
+    /// [`ClientError`] if a batch failed, in which case the transaction must be aborted, or if the coordinator returns
+    /// an error.
     pub async fn commit_transaction(&mut self) -> Result<()> {
         self.transaction()?.end()?;
         self.flush().await?;
         self.end_transaction(true).await
     }
 
-    /// Aborts what was sent since the transaction began.
+    /// Aborts the open transaction.
     ///
     /// # Errors
-    /// [`ClientError`] when the coordinator refuses or does not answer.
+    /// [`ClientError`] if the coordinator returns an error or does not respond.
     pub async fn abort_transaction(&mut self) -> Result<()> {
         self.transaction()?.end()?;
         if self.flush().await.is_ok() {
             return self.end_transaction(false).await;
         }
-        // What is in the log is not known: a new epoch makes sure that nothing old comes after the marker.
+        // The state of the log is unknown. A new epoch ensures that no old batch is appended after the marker.
         while let Some(done) = self.in_flight.join_next().await {
             if let Ok(sent) = done {
                 self.complete(sent);
@@ -101,7 +103,7 @@ impl Producer {
         Ok(())
     }
 
-    /// Tells the coordinator of partitions that records wait for, where the protocol wants it.
+    /// Adds pending partitions to the transaction, if the protocol requires it.
     pub(super) async fn name_partitions(&mut self) -> Result<()> {
         let Some(transaction) = &self.transaction else { return Ok(()) };
         let topics = transaction.to_name();
@@ -137,7 +139,7 @@ impl Producer {
         self.transaction.as_mut().ok_or_else(|| ClientError::Config("the producer has no transactional.id".into()))
     }
 
-    /// Another producer id or epoch: sequence numbers begin at 0, and what failed before is of the past.
+    /// Switches to a new producer id or epoch. Sequences restart at 0, and any earlier failure is cleared.
     fn begin_anew(&mut self, producer_id: i64, producer_epoch: i16) {
         self.identity = Some((ProducerId(producer_id), ProducerEpoch(producer_epoch)));
         for TopicLanes { lanes, .. } in self.topics.values_mut() {
@@ -149,7 +151,7 @@ impl Producer {
     }
 }
 
-/// Asks the coordinator, and again while it is silent or the transaction before is not over for it.
+/// Sends a request to the coordinator, retrying on timeouts and on CONCURRENT_TRANSACTIONS.
 async fn ask<R: Routed>(
     cluster: &Cluster,
     id: &str,
@@ -160,7 +162,7 @@ async fn ask<R: Routed>(
     let mut backoff = Backoff::new(cluster.config());
     loop {
         let answer = match cluster.request_up_to(Target::Transaction(id), request, cap).await {
-            // A broker may stand still for longer than a connection is waited for; all of these requests may be repeated.
+            // A broker can stall for longer than the connection timeout. All of these requests are safe to retry.
             Err(ClientError::TimedOut { .. }) if backoff.pause().await => continue,
             answer => answer?,
         };

@@ -15,10 +15,10 @@ pub struct JaasFile {
 }
 
 impl JaasFile {
-    /// Reads the file that `KAFKA_OPTS` names, if it names one.
+    /// Reads the JAAS file that `KAFKA_OPTS` names, if any.
     ///
     /// # Errors
-    /// Why the file cannot be read or parsed.
+    /// A message if the file cannot be read or parsed.
     pub fn load() -> Result<Option<JaasFile>, String> {
         let options = std::env::var("KAFKA_OPTS").unwrap_or_default();
         file_of(&options).map(JaasFile::read).transpose()
@@ -28,7 +28,7 @@ impl JaasFile {
     pub(super) fn read(path: &str) -> Result<JaasFile, String> {
         let path = expand(path, system_property).map_err(|error| format!("cannot read {path}: {error}"))?;
         let text = read_text(&path).map_err(|error| format!("cannot read {path}: {}", reason(&error)))?;
-        let sections = parse_file(&text).map_err(|error| format!("{path} cannot be read: {error}"))?;
+        let sections = parse_file(&text).map_err(|error| format!("cannot parse {path}: {error}"))?;
         Ok(JaasFile { path, sections })
     }
 
@@ -40,7 +40,7 @@ impl JaasFile {
     /// Returns the login modules of the first of these sections that exists, with `${system.property}` expanded.
     ///
     /// # Errors
-    /// The option that refers to an undefined system property.
+    /// A message if an option refers to an undefined system property.
     pub fn modules(&self, sections: &[&str]) -> Result<Vec<LoginModule>, String> {
         let mut modules = sections.iter().find_map(|name| self.sections.get(*name)).cloned().unwrap_or_default();
         for (option, value) in modules.iter_mut().flat_map(|module| &mut module.options) {

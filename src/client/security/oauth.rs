@@ -1,7 +1,7 @@
-//! OAUTHBEARER: the token that a client shows, and the message it goes into (RFC 7628).
+//! OAUTHBEARER: the client's token and the SASL message that carries it (RFC 7628).
 //!
-//! `endpoint` gets tokens from an identity provider, by the `grant` that the settings describe and over `http`.
-//! `provider_keys` gets the keys by which a listener checks such tokens.
+//! `endpoint` gets tokens from an identity provider over `http`, using the configured `grant`. `provider_keys` fetches
+//! the keys with which a listener validates such tokens.
 
 mod endpoint;
 mod grant;
@@ -24,27 +24,27 @@ use logbus_model::TimestampMs;
 pub use provider_keys::checker;
 use settings::{Settings, TOKEN_URL, check_url};
 
-/// What a client shows, and what it adds to that.
+/// A client's token source and SASL extensions.
 #[derive(Clone)]
 pub struct Tokens {
     source: Source,
     extensions: Vec<(String, String)>,
 }
 
-/// Where tokens come from.
+/// The source of tokens.
 #[derive(Clone)]
 enum Source {
-    /// Made here, and signed by nobody: the module's options say what is in them.
+    /// An unsigned token, built locally from the login module's options.
     Unsecured(LoginModule),
-    /// A file holds one (`sasl.oauthbearer.token.endpoint.url=file:…`); it is read anew at each login.
+    /// A file (`sasl.oauthbearer.token.endpoint.url=file:…`), which is reread on each authentication.
     File(String),
-    /// An identity provider gives them.
+    /// The token endpoint of an identity provider.
     Endpoint(Arc<Endpoint>),
-    /// An address of AWS, signed here.
+    /// An AWS URL, presigned locally.
     Aws(Arc<AwsLogin>),
 }
 
-/// The handler that fetches tokens, by its old and its new name.
+/// The current and former class names of the handler that fetches tokens.
 const SECURED: &[&str] = &[
     "org.apache.kafka.common.security.oauthbearer.OAuthBearerLoginCallbackHandler",
     "org.apache.kafka.common.security.oauthbearer.secured.OAuthBearerLoginCallbackHandler",
@@ -56,10 +56,10 @@ const AWS: &str = "software.amazon.msk.auth.iam.IAMOAuthBearerLoginCallbackHandl
 const RETRIEVER: &str = "sasl.oauthbearer.jwt.retriever.class";
 
 impl Tokens {
-    /// Where the settings take tokens from.
+    /// Selects the token source from the client properties.
     ///
     /// # Errors
-    /// [`ClientError::Security`] for sources that are not supported.
+    /// [`ClientError::Security`] for an unsupported source.
     pub fn from_properties(properties: &Properties, module: LoginModule) -> Result<Tokens> {
         let handler = properties.get("sasl.login.callback.handler.class").filter(|class| !class.is_empty());
         let extensions = |prefix: &str| extensions(&module, prefix);
@@ -72,7 +72,7 @@ impl Tokens {
                 Ok(Tokens { extensions: extensions("extension_")?, source: Source::of_provider(properties, &module)? })
             }
             Some(class) => Err(ClientError::Security(format!(
-                "sasl.login.callback.handler.class={class} is a Java class, and not supported"
+                "sasl.login.callback.handler.class={class} is not supported: logbus cannot load Java classes"
             ))),
         }
     }
@@ -88,20 +88,20 @@ impl Tokens {
         Ok(message.into_bytes())
     }
 
-    /// What the token says that is shown now, as far as a client can read it.
+    /// Returns the claims of the current token, if the client can parse it.
     pub async fn bearer(&self) -> Option<Bearer> {
         let mut token = self.token().await.ok()?;
         if token.ends_with('.') {
-            // Nobody signed it, and a reader of tokens wants a signature that it does not look at.
+            // The token is unsigned. The parser requires a signature but does not verify it.
             token.push_str("AA");
         }
         Bearer::of_own_token(&token, "scope", "sub").ok()
     }
 
-    /// The token that is shown now.
+    /// Returns the current token.
     ///
     /// # Errors
-    /// Why there is none, in words.
+    /// A message if no token is available.
     pub async fn token(&self) -> std::result::Result<String, String> {
         self.token_within(Duration::MAX).await
     }
@@ -120,7 +120,7 @@ impl Tokens {
 }
 
 impl Source {
-    /// What Kafka's handler does, by the class that retrieves tokens for it.
+    /// Selects the source by the JWT retriever class, as Kafka's handler does.
     fn of_provider(properties: &Properties, module: &LoginModule) -> Result<Source> {
         let settings = Settings(properties);
         let class = settings.get(RETRIEVER).unwrap_or("DefaultJwtRetriever");
@@ -137,14 +137,16 @@ impl Source {
             }
             ("JwtBearerJwtRetriever", None) => Endpoint::of(properties, module, true).map(Source::Endpoint),
             ("FileJwtRetriever", None) | ("ClientCredentialsJwtRetriever" | "JwtBearerJwtRetriever", Some(_)) => {
-                Err(ClientError::Security(format!("{TOKEN_URL}={url} is no address for {RETRIEVER}={class}")))
+                Err(ClientError::Security(format!("{TOKEN_URL}={url} cannot be used with {RETRIEVER}={class}")))
             }
-            _ => Err(ClientError::Security(format!("{RETRIEVER}={class} is a Java class, and not supported"))),
+            _ => Err(ClientError::Security(format!(
+                "{RETRIEVER}={class} is not supported: logbus cannot load Java classes"
+            ))),
         }
     }
 }
 
-/// The options with a prefix, as Kafka allows them in the message.
+/// Returns the options with this prefix as SASL extensions, validated by Kafka's rules.
 fn extensions(module: &LoginModule, prefix: &str) -> Result<Vec<(String, String)>> {
     let own = module.options.iter().filter_map(|(name, value)| Some((name.strip_prefix(prefix)?, value)));
     own.map(|(name, value)| {

@@ -1,4 +1,4 @@
-//! What a listener shows of itself while hands are shaken: its certificates, and the version of TLS.
+//! The certificates and TLS version that a listener presents in the handshake.
 
 use std::time::Duration;
 
@@ -8,17 +8,18 @@ use tokio_rustls::client::TlsStream;
 use super::tls::{Tls, TlsFailure};
 use logbus_credentials::Certificate;
 
-/// What a listener showed.
+/// The TLS details of a listener.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Shown {
-    /// `TLSv1.3`.
+    /// The protocol version, such as `TLSv1.3`.
     pub protocol: String,
-    /// Its own certificate first, then those of the authorities that it sends along.
+    /// The listener's certificate, followed by the CA certificates that it sent.
     pub chain: Vec<Certificate>,
 }
 
 impl Shown {
-    /// What a listener showed on this connection. What cannot be read is left out: the handshake has judged it already.
+    /// Reads the details from an established connection. Unparsable certificates are skipped, since the handshake has
+    /// already validated the chain.
     pub fn on(stream: &TlsStream<TcpStream>) -> Shown {
         let (_, session) = stream.get_ref();
         let protocol = session.protocol_version().map_or_else(String::new, |v| format!("{v:?}").replace('_', "."));
@@ -26,23 +27,23 @@ impl Shown {
         Shown { protocol, chain: chain.iter().filter_map(|der| Certificate::parse(der).ok()).collect() }
     }
 
-    /// The certificate of the chain that ends first: with it, the whole chain counts no more.
+    /// Returns the certificate that expires first, which invalidates the whole chain.
     pub fn first_to_end(&self) -> Option<&Certificate> {
         self.chain.iter().min_by_key(|certificate| certificate.not_after)
     }
 }
 
 impl Tls {
-    /// Shakes hands with the listener at `host:port` to see what it shows, and hangs up.
+    /// Performs a handshake with the listener at `host:port`, returns its TLS details and disconnects.
     ///
     /// # Errors
-    /// Why there is no handshake; a certificate that is not good is told in [`TlsFailure::Certificate`].
+    /// The reason why the handshake failed. An invalid certificate is reported as [`TlsFailure::Certificate`].
     pub async fn look_at(&self, address: &str, patience: Duration) -> Result<Shown, TlsFailure> {
         let look = async {
             let socket = TcpStream::connect(address).await.map_err(|error| TlsFailure::of(&error))?;
             Ok(Shown::on(&self.connect(address, socket).await?))
         };
-        let late = |_| TlsFailure::Other(format!("no answer within {}", humantime::format_duration(patience)));
+        let late = |_| TlsFailure::Other(format!("no response within {}", humantime::format_duration(patience)));
         tokio::time::timeout(patience, look).await.map_err(late)?
     }
 }

@@ -1,14 +1,14 @@
-//! A second look at a listener that broke off, to say what it speaks.
+//! Probes a listener that closed the connection, to find out which protocol it uses.
 
 use std::time::Duration;
 
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;
 
-/// ApiVersions in version 0, without a client id: what every broker answers before it knows anybody.
+/// An ApiVersions version 0 request without a client id. Every broker serves it before authentication.
 const API_VERSIONS: [u8; 14] = [0, 0, 0, 10, 0, 18, 0, 0, 0, 0, 0, 42, 0xff, 0xff];
 
-/// Whether a listener answers requests without TLS.
+/// Returns whether a listener responds to requests without TLS.
 pub async fn speaks_plain(address: &str, patience: Duration) -> bool {
     let asked = async {
         let mut socket = TcpStream::connect(address).await.ok()?;
@@ -20,7 +20,7 @@ pub async fn speaks_plain(address: &str, patience: Duration) -> bool {
     tokio::time::timeout(patience, asked).await.ok().flatten().unwrap_or(false)
 }
 
-/// Whether the first bytes of an answer are those of a TLS record: an alert, or a handshake.
+/// Returns whether the first bytes of a response are those of a TLS alert or handshake record.
 pub fn is_tls_record(start: [u8; 4]) -> bool {
     matches!(start, [0x15 | 0x16, 3, 0..=4, 0])
 }

@@ -1,6 +1,7 @@
-//! SASL over Kafka's own requests (KIP-43, KIP-152): which mechanism, then its messages.
+//! SASL authentication with SaslHandshake and SaslAuthenticate requests (KIP-43, KIP-152).
 //!
-//! It and `oauth` name each other: that mechanism is chosen here, and may sign its tokens with the AWS login of here.
+//! This module and `oauth` depend on each other: OAUTHBEARER is selected here, and can sign its tokens with the AWS
+//! credentials defined here.
 
 mod aws;
 
@@ -26,49 +27,51 @@ use logbus_wire::schema::Request;
 pub(super) use aws::AwsLogin;
 pub(super) use logbus_config::system_property as java_property;
 
-/// Why a broker does not know who we are.
+/// The reason why SASL authentication failed.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum SaslFailure {
-    /// The listener does not take the mechanism.
-    #[error("the listener does not take this mechanism, but {}", .0.join(", "))]
+    /// The mechanism is not enabled on the listener. Holds the enabled mechanisms.
+    #[error("the listener does not support this mechanism; it supports {}", .0.join(", "))]
     Mechanism(Vec<String>),
-    /// The listener takes everybody.
-    #[error("the listener does not speak SASL")]
+    /// The listener does not require SASL.
+    #[error("the listener does not use SASL")]
     NotSasl,
-    /// The broker said no.
+    /// The broker rejected the credentials.
     #[error("{0}")]
     Refused(String),
-    /// The broker answered what SASL does not allow.
-    #[error("the broker is not to be trusted: {0}")]
+    /// The broker's response violates the SASL mechanism.
+    #[error("the broker could not be verified: {0}")]
     Dishonest(String),
 }
 
 impl SaslFailure {
-    /// What the operator can do about it.
+    /// Returns a hint on what the operator can do.
     pub fn hint(&self) -> String {
         match self {
-            SaslFailure::Mechanism(_) => "set sasl.mechanism to one that the listener takes".into(),
+            SaslFailure::Mechanism(_) => "set sasl.mechanism to one that the listener supports".into(),
             SaslFailure::NotSasl => {
-                "security.protocol=PLAINTEXT or SSL is for such a listener; is it the right port?".into()
+                "check the port, or set security.protocol=PLAINTEXT or SSL for this listener".into()
             }
             SaslFailure::Refused(words) if words.starts_with('{') => {
-                "the broker does not take this token, and its log says why: is it for this cluster (audience), from its \
-                 provider (issuer), and are both clocks right?"
+                "the broker rejected this token and logged the reason; check the token's audience and issuer, and \
+                 the clocks on both sides"
                     .into()
             }
-            SaslFailure::Refused(_) => "check the user name and the password in sasl.jaas.config; \
-                 `kafka-configs --describe --entity-type users` shows who has SCRAM credentials"
-                .into(),
-            SaslFailure::Dishonest(_) => "is it really the broker that answers at this address?".into(),
+            SaslFailure::Refused(_) => {
+                "check the username and password in sasl.jaas.config; `kafka-configs --describe --entity-type users` \
+                 lists the users with SCRAM credentials"
+                    .into()
+            }
+            SaslFailure::Dishonest(_) => "check that this address really belongs to the broker".into(),
         }
     }
 }
 
-/// What carries the messages of a login to a broker.
+/// A transport for SASL messages to a broker.
 pub trait Carrier: Sync {
-    /// `host:port`.
+    /// Returns the broker's `host:port`.
     fn address(&self) -> &str;
-    /// Sends a request and waits for its answer.
+    /// Sends a request and waits for its response.
     fn send<R: Request + Sync>(&self, request: &R) -> impl Future<Output = Result<R::Response>> + Send;
 }
 
@@ -80,7 +83,7 @@ enum Credentials {
     Aws(Arc<AwsLogin>),
 }
 
-/// Who this client is, and how it proves that.
+/// The client's SASL mechanism and credentials.
 #[derive(Clone)]
 pub struct Sasl(Credentials);
 
@@ -91,18 +94,18 @@ impl fmt::Debug for Sasl {
 }
 
 impl Sasl {
-    /// Takes the `sasl.*` settings.
+    /// Reads the `sasl.*` configs.
     ///
     /// # Errors
-    /// [`ClientError::Security`] for a mechanism that is not supported, or when there is no login for it.
+    /// [`ClientError::Security`] for an unsupported mechanism or a missing login module.
     pub fn from_properties(properties: &Properties) -> Result<Sasl> {
         let name = properties.get("sasl.mechanism").unwrap_or("GSSAPI");
         let scram = ScramMechanism::from_name(name);
         if scram.is_none() && !["PLAIN", "OAUTHBEARER", "AWS_MSK_IAM"].contains(&name) {
             let default = if properties.get("sasl.mechanism").is_none() { ", the default," } else { "" };
             return Err(ClientError::Security(format!(
-                "sasl.mechanism={name}{default} is not supported: it is one of PLAIN, SCRAM-SHA-256, SCRAM-SHA-512, OAUTHBEARER, \
-                 AWS_MSK_IAM"
+                "sasl.mechanism={name}{default} is not supported: use PLAIN, SCRAM-SHA-256, SCRAM-SHA-512, \
+                 OAUTHBEARER or AWS_MSK_IAM"
             )));
         }
         let module = login_module(properties)?;
@@ -128,14 +131,14 @@ impl Sasl {
         }))
     }
 
-    /// What judges the tokens of a listener that takes OAUTHBEARER with `sasl.oauthbearer.jwks.endpoint.url`. The provider's
-    /// keys are fetched now, and again in their time for as long as somebody holds the answer.
+    /// Creates the token validator for an OAUTHBEARER listener with `sasl.oauthbearer.jwks.endpoint.url`. The
+    /// provider's keys are fetched now, and refreshed until the validator is dropped.
     ///
-    /// `get` gives the listener's settings by name; `options` are those of its login module, where `ssl.*` says whom to trust.
-    /// `log` takes a line when the provider is away, and when it is back.
+    /// `get` returns the listener's configs by name. `options` are those of its login module, where `ssl.*` selects the
+    /// trusted CAs. `log` is called when the provider becomes unavailable and when it recovers.
     ///
     /// # Errors
-    /// [`ClientError`] for settings that Kafka refuses too, and when there are no keys to begin with.
+    /// [`ClientError`] for configs that Kafka also rejects, or if the initial keys cannot be fetched.
     pub async fn token_checker(
         get: impl Fn(&str) -> Option<String>,
         options: &BTreeMap<String, String>,
@@ -144,7 +147,7 @@ impl Sasl {
         oauth::checker(get, options, log).await
     }
 
-    /// The name of the mechanism.
+    /// Returns the name of the mechanism.
     pub fn mechanism(&self) -> &'static str {
         match &self.0 {
             Credentials::Plain { .. } => "PLAIN",
@@ -154,7 +157,7 @@ impl Sasl {
         }
     }
 
-    /// The name that the login is for, where this client knows it: a token's is in the token.
+    /// Returns the username, if it is configured. With token authentication, the name is part of the token.
     pub fn user(&self) -> Option<&str> {
         match &self.0 {
             Credentials::Plain { user, .. } | Credentials::Scram { user, by_token: false, .. } => Some(user),
@@ -162,7 +165,7 @@ impl Sasl {
         }
     }
 
-    /// What the token says that this client shows, where it shows one that says something.
+    /// Returns the claims of the client's bearer token, if it has one that can be parsed.
     pub async fn token(&self) -> Option<Bearer> {
         match &self.0 {
             Credentials::Bearer(tokens) => tokens.bearer().await,
@@ -170,10 +173,10 @@ impl Sasl {
         }
     }
 
-    /// The same login as an HTTP server takes it, in the header `Authorization`.
+    /// Returns the credentials as the value of an HTTP `Authorization` header.
     ///
     /// # Errors
-    /// [`ClientError::Security`] when there is no token, or no such header for the mechanism.
+    /// [`ClientError::Security`] if no token is available or the mechanism has no HTTP equivalent.
     pub async fn authorization(&self) -> Result<String> {
         match &self.0 {
             Credentials::Plain { user, password } | Credentials::Scram { user, password, .. } => {
@@ -182,11 +185,13 @@ impl Sasl {
             Credentials::Bearer(tokens) => {
                 tokens.token().await.map(|token| format!("Bearer {token}")).map_err(ClientError::Security)
             }
-            Credentials::Aws(_) => Err(ClientError::Security("AWS_MSK_IAM is no login over HTTP".to_owned())),
+            Credentials::Aws(_) => {
+                Err(ClientError::Security("AWS_MSK_IAM cannot be used for HTTP authentication".to_owned()))
+            }
         }
     }
 
-    /// Authenticates to a broker; gives the time for which that holds, if it is limited (KIP-368).
+    /// Authenticates to a broker and returns the session lifetime, if it is limited (KIP-368).
     pub async fn authenticate(&self, broker: &impl Carrier) -> Result<Option<Duration>> {
         self.authenticate_within(broker, Duration::MAX).await
     }
@@ -227,7 +232,7 @@ impl Sasl {
                 let extensions: &[(&str, &str)] = if *by_token { &[("tokenauth", "true")] } else { &[] };
                 let scram = Scram::new(*mechanism, user, password, extensions);
                 let mut scram = scram.ok_or_else(|| {
-                    ClientError::Security("the system gives no random bytes, which SCRAM needs".into())
+                    ClientError::Security("cannot get random bytes for SCRAM from the operating system".into())
                 })?;
                 let (first, _) = step(scram.first()).await?;
                 let proof = scram.proof(&first).map_err(dishonest)?;
@@ -239,7 +244,8 @@ impl Sasl {
                 let message = tokens.message(timeout).await.map_err(ClientError::Security)?;
                 let (answer, lifetime) = step(message).await?;
                 if !answer.is_empty() {
-                    // The broker has said what is wrong; the no itself comes for this message (RFC 7628, 3.2.3).
+                    // The broker sent the error details. It fails the authentication in response to this dummy message
+                    // (RFC 7628, 3.2.3).
                     let said = String::from_utf8_lossy(&answer).into_owned();
                     step(vec![1]).await?;
                     return Err(failed(SaslFailure::Refused(said)));
@@ -250,7 +256,7 @@ impl Sasl {
                 let message = login.payload(host_of(broker.address())).await.map_err(ClientError::Security)?;
                 let (answer, lifetime) = step(message).await?;
                 if !aws_credentials::is_acknowledged(&answer) {
-                    return Err(dishonest("it does not acknowledge the login as Amazon MSK does".into()));
+                    return Err(dishonest("its response is not an Amazon MSK acknowledgement".into()));
                 }
                 lifetime
             }
@@ -259,12 +265,13 @@ impl Sasl {
     }
 }
 
-/// The module of `sasl.jaas.config`, or of the section `KafkaClient` in the file that `KAFKA_OPTS` names.
+/// Returns the login module from `sasl.jaas.config`, or from the `KafkaClient` section of the file that `KAFKA_OPTS`
+/// names.
 fn login_module(properties: &Properties) -> Result<LoginModule> {
     let wrong = |text: String| ClientError::Security(text);
     if let Some(text) = properties.get("sasl.jaas.config") {
         let mut modules =
-            jaas::parse_setting(text).map_err(|error| wrong(format!("sasl.jaas.config cannot be read: {error}")))?;
+            jaas::parse_setting(text).map_err(|error| wrong(format!("cannot parse sasl.jaas.config: {error}")))?;
         if modules.len() != 1 {
             return Err(wrong("sasl.jaas.config has more than one login module".into()));
         }
@@ -303,7 +310,7 @@ mod tests {
             said(&[("sasl.mechanism", "PLAIN"), ("sasl.jaas.config", "P required username=a;")])
                 .contains("no password")
         );
-        assert!(said(&[("sasl.mechanism", "PLAIN"), ("sasl.jaas.config", "P required")]).contains("cannot be read"));
+        assert!(said(&[("sasl.mechanism", "PLAIN"), ("sasl.jaas.config", "P required")]).contains("cannot parse"));
         assert!(
             said(&[("sasl.mechanism", "PLAIN"), ("sasl.jaas.config", "P required; P required;")])
                 .contains("more than one")
@@ -314,7 +321,7 @@ mod tests {
     }
 
     #[test]
-    fn the_section_kafka_client_of_a_file_is_taken() {
+    fn uses_the_kafka_client_section_of_a_jaas_file() {
         let file = tempfile::NamedTempFile::new().unwrap();
         let path = file.path().to_str().unwrap();
         std::fs::write(path, "KafkaServer { A required; };\nKafkaClient { B required username=u; };").unwrap();

@@ -1,4 +1,4 @@
-//! TLS by rustls: what is trusted, who the client is, and why a handshake failed.
+//! Client TLS with rustls: trusted CAs, client certificates and handshake errors.
 
 use std::fmt;
 use std::sync::Arc;
@@ -15,7 +15,7 @@ use crate::{ClientError, Properties, Result};
 use logbus_credentials::tls::{self, KeyManager, Rejection, RejectionKind, Role, TrustManager, describe_error};
 use logbus_credentials::{Certificate, pem, protocols, store};
 
-/// Where systems keep the authorities that everybody trusts.
+/// Common locations of the system's CA bundle.
 const SYSTEM_ROOTS: &[&str] = &[
     "/etc/ssl/certs/ca-certificates.crt",
     "/etc/pki/ca-trust/extracted/pem/tls-ca-bundle.pem",
@@ -24,50 +24,50 @@ const SYSTEM_ROOTS: &[&str] = &[
     "/etc/ssl/cert.pem",
 ];
 
-/// Why there is no TLS with a broker.
+/// The reason why a TLS handshake with a broker failed.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum TlsFailure {
-    /// The listener takes connections without TLS.
-    #[error("the listener does not speak TLS")]
+    /// The listener does not use TLS.
+    #[error("the listener does not use TLS")]
     NotTls,
-    /// The listener wants TLS and this client did not offer it.
-    #[error("the listener speaks TLS, and this client was not told to")]
+    /// The listener requires TLS, and this client did not use it.
+    #[error("the listener requires TLS, but this client is not configured for it")]
     IsTls,
-    /// The broker's certificate is not good.
+    /// The broker's certificate is invalid.
     #[error("{0}")]
     Certificate(CertificateProblem),
-    /// The broker broke off and said why.
-    #[error("the broker refused: {0}")]
+    /// The broker aborted the handshake with an alert.
+    #[error("the broker sent the TLS alert \"{0}\"")]
     Refused(String),
-    /// It broke off without a word.
+    /// The broker closed the connection without an alert.
     #[error("the broker closed the connection during the handshake")]
     Closed,
-    /// Anything else.
+    /// Any other failure.
     #[error("{0}")]
     Other(String),
 }
 
-/// What is wrong with a certificate.
+/// A certificate validation failure.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct CertificateProblem {
     /// The kind.
     pub kind: ProblemKind,
-    /// All of it, in words, with the certificate's subject.
+    /// The full description, including the certificate's subject.
     pub text: String,
 }
 
-/// Kinds of trouble with a certificate.
+/// The kinds of certificate validation failure.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ProblemKind {
-    /// Nobody who is trusted signed it.
+    /// No trusted CA signed the certificate.
     Untrusted,
-    /// Its time is over.
+    /// The certificate has expired.
     Expired,
-    /// Its time is still to come.
+    /// The certificate is not valid yet.
     NotYetValid,
-    /// It is for another host.
+    /// The certificate is for another host.
     WrongName,
-    /// Anything else.
+    /// Any other failure.
     Other,
 }
 
@@ -79,9 +79,9 @@ impl fmt::Display for CertificateProblem {
 
 impl std::error::Error for CertificateProblem {}
 
-/// How TLS is spoken with every broker of a cluster.
+/// The TLS configuration for all brokers of a cluster.
 pub struct Tls {
-    /// For new connections.
+    /// The config for new connections.
     config: Mutex<Arc<rustls::ClientConfig>>,
 }
 
@@ -92,18 +92,18 @@ impl fmt::Debug for Tls {
 }
 
 impl Tls {
-    /// Takes the `ssl.*` settings.
+    /// Reads the `ssl.*` configs.
     ///
     /// # Errors
-    /// [`ClientError::Config`] for stores that cannot be read and settings that are not supported.
+    /// [`ClientError::Config`] for an unreadable keystore or truststore, or an unsupported config.
     pub fn from_properties(properties: &Properties) -> Result<Tls> {
         Ok(Tls { config: Mutex::new(Tls::config(properties)?) })
     }
 
-    /// Takes other settings, or what stands in the same files now, for the connections to come.
+    /// Reloads the configs and their files. The change applies to new connections.
     ///
     /// # Errors
-    /// As [`Tls::from_properties`]; then everything stays as it was.
+    /// See [`Tls::from_properties`]. After an error, the previous configuration stays in use.
     pub fn renew(&self, properties: &Properties) -> Result<()> {
         let config = Tls::config(properties)?;
         *self.config.lock() = config;
@@ -114,10 +114,10 @@ impl Tls {
         client_config(properties, Roots::TrustStore).map(Arc::new)
     }
 
-    /// Shakes hands with a listener that has `server`, in memory: whether each would believe the other.
+    /// Performs an in-memory handshake with `server`, to check that the two sides trust each other.
     ///
     /// # Errors
-    /// What either does not like.
+    /// The failure on either side.
     pub fn rehearse(&self, server: &Arc<rustls::ServerConfig>) -> Result<(), TlsFailure> {
         let failure = |error: rustls::Error| TlsFailure::of(&std::io::Error::other(error));
         let name = ServerName::try_from("localhost").map_err(|error| TlsFailure::Other(error.to_string()))?;
@@ -130,18 +130,18 @@ impl Tls {
         Ok(())
     }
 
-    /// Shakes hands over a socket; `address` is the `host:port` that was connected to.
+    /// Performs the handshake on a socket that is connected to `address` (`host:port`).
     pub async fn connect(&self, address: &str, socket: TcpStream) -> Result<TlsStream<TcpStream>, TlsFailure> {
         let host = host_of(address);
-        // A name that DNS could not hold is still checked against the certificate, by `Checker`.
+        // `ServerVerifier` checks the name against the certificate even if it is not a valid DNS name.
         let name = ServerName::try_from(host.to_owned())
-            .map_err(|_| TlsFailure::Other(format!("`{host}` is no name of a host")))?;
+            .map_err(|_| TlsFailure::Other(format!("`{host}` is not a valid host name")))?;
         let connector = tokio_rustls::TlsConnector::from(Arc::clone(&self.config.lock()));
         connector.connect(name, socket).await.map_err(|error| TlsFailure::of(&error))
     }
 }
 
-/// The CAs to trust when a trust store is configured. Without one, the system's are trusted.
+/// The CAs to trust when a truststore is configured. Without one, the system's are trusted.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Roots {
     TrustStore,
@@ -165,13 +165,14 @@ pub(super) fn client_config(properties: &Properties, roots: Roots) -> Result<rus
         Some(name) if name.eq_ignore_ascii_case("https") => true,
         Some(other) => {
             return Err(ClientError::Security(format!(
-                "ssl.endpoint.identification.algorithm={other} is not supported: it is https, or empty for no check"
+                "ssl.endpoint.identification.algorithm={other} is not supported: use https, or leave it empty to \
+                 disable host name verification"
             )));
         }
     };
     let builder = rustls::ClientConfig::builder_with_provider(provider)
         .with_protocol_versions(&versions)
-        .map_err(|error| ClientError::Security(format!("TLS cannot be set up: {error}")))?
+        .map_err(|error| ClientError::Security(format!("cannot set up TLS: {error}")))?
         .dangerous()
         .with_custom_certificate_verifier(Arc::new(Checker { trust, check_host }));
     let mut config = match KeyManager::from_properties(properties.raw(), Role::Client)? {
@@ -182,7 +183,7 @@ pub(super) fn client_config(properties: &Properties, roots: Roots) -> Result<rus
     Ok(config)
 }
 
-/// Brings what one side says to the other.
+/// Transfers pending TLS records from one side to the other.
 fn pass<A, B>(from: &mut rustls::ConnectionCommon<A>, to: &mut rustls::ConnectionCommon<B>) -> Result<(), TlsFailure>
 where
     A: rustls::SideData,
@@ -200,14 +201,14 @@ where
     Ok(())
 }
 
-/// The host in `host:port`, without the brackets of an IPv6 address.
+/// Returns the host in `host:port`, without the brackets of an IPv6 address.
 pub fn host_of(address: &str) -> &str {
     let host = address.rsplit_once(':').map_or(address, |(host, _)| host);
     host.trim_start_matches('[').trim_end_matches(']')
 }
 
 impl TlsFailure {
-    /// What an error of the socket means.
+    /// Classifies a socket error.
     pub fn of(error: &std::io::Error) -> TlsFailure {
         let Some(tls) = error.get_ref().and_then(|inner| inner.downcast_ref::<rustls::Error>()) else {
             return match error.kind() {
@@ -236,30 +237,37 @@ impl TlsFailure {
         tls.map_or_else(|| error.to_string(), describe_error)
     }
 
-    /// What the operator can do about it.
+    /// Returns a hint on what the operator can do.
     pub fn hint(&self) -> String {
         match self {
             TlsFailure::NotTls => {
-                "security.protocol=PLAINTEXT or SASL_PLAINTEXT is for such a listener; is it the right port?".into()
+                "check the port, or set security.protocol=PLAINTEXT or SASL_PLAINTEXT for this listener".into()
             }
-            TlsFailure::IsTls => "set security.protocol=SSL or SASL_SSL in the file of --command-config".into(),
+            TlsFailure::IsTls => "set security.protocol=SSL or SASL_SSL in the --command-config file".into(),
             TlsFailure::Certificate(problem) => match problem.kind {
-                ProblemKind::Untrusted => "put the certificate of its authority into ssl.truststore.location, \
-                     or name a PEM file with ssl.truststore.type=PEM"
-                    .into(),
-                ProblemKind::Expired => "give the broker a new certificate".into(),
-                ProblemKind::NotYetValid => "are the clocks right?".into(),
-                ProblemKind::WrongName => "connect by a name of the certificate, or give the broker one with this name; \
-                     an empty ssl.endpoint.identification.algorithm turns the check off"
-                    .into(),
-                ProblemKind::Other => "`openssl s_client -connect HOST:PORT -showcerts` shows the certificate".into(),
+                ProblemKind::Untrusted => {
+                    "add the CA certificate to the truststore in ssl.truststore.location, or point that at a PEM \
+                     file and set ssl.truststore.type=PEM"
+                        .into()
+                }
+                ProblemKind::Expired => "renew the broker's certificate".into(),
+                ProblemKind::NotYetValid => "check the clocks on both sides".into(),
+                ProblemKind::WrongName => {
+                    "connect with a host name that is in the certificate, or reissue the certificate with this name; \
+                     an empty ssl.endpoint.identification.algorithm disables the check"
+                        .into()
+                }
+                ProblemKind::Other => {
+                    "inspect the certificate with `openssl s_client -connect HOST:PORT -showcerts`".into()
+                }
             },
             TlsFailure::Refused(words) if words.contains("certificate") || words == "unknown ca" => {
-                "the listener wants a certificate of the client: ssl.keystore.location, signed by whom the broker trusts"
+                "the listener requires a client certificate: set ssl.keystore.location to one from a CA that the \
+                 broker trusts"
                     .into()
             }
             TlsFailure::Refused(_) | TlsFailure::Closed | TlsFailure::Other(_) => {
-                "the broker's log says what it did not like; ssl.enabled.protocols must have one in common".into()
+                "see the broker's log for the cause; both sides need a common version in ssl.enabled.protocols".into()
             }
         }
     }
@@ -283,16 +291,17 @@ fn system_roots() -> Result<Vec<Vec<u8>>> {
         named.as_deref().or_else(|| SYSTEM_ROOTS.iter().copied().find(|path| std::path::Path::new(path).exists()));
     let Some(path) = path else {
         return Err(ClientError::Security(
-            "ssl.truststore.location is not set, and this system has no list of authorities (SSL_CERT_FILE)".into(),
+            "ssl.truststore.location is not set, and no system CA bundle was found (SSL_CERT_FILE)".into(),
         ));
     };
     let text = std::fs::read_to_string(path)
-        .map_err(|error| ClientError::Security(format!("cannot read the authorities in {path}: {error}")))?;
+        .map_err(|error| ClientError::Security(format!("cannot read the CA bundle {path}: {error}")))?;
     let blocks = pem::blocks(&text).map_err(|error| ClientError::Security(format!("cannot read {path}: {error}")))?;
     Ok(blocks.into_iter().filter(|(label, _)| label == "CERTIFICATE").map(|(_, der)| der).collect())
 }
 
-/// Checks certificates as Java does: what stands in the trust store is trusted as it is, anything else by its chain.
+/// Verifies server certificates as Java does: a certificate in the truststore is trusted directly, and any other
+/// through its chain.
 #[derive(Debug)]
 struct Checker {
     trust: TrustManager,
@@ -329,7 +338,7 @@ impl ServerCertVerifier for Checker {
             let certificate = Certificate::parse(own).map_err(|error| {
                 refuse(CertificateProblem {
                     kind: ProblemKind::Other,
-                    text: format!("the broker's certificate: {error}"),
+                    text: format!("cannot parse the broker's certificate: {error}"),
                 })
             })?;
             if !certificate.is_for(&host) {

@@ -1,4 +1,4 @@
-//! A member of a share group that reads and acknowledges.
+//! A share group member that fetches and acknowledges records.
 
 mod config;
 
@@ -16,27 +16,27 @@ use crate::routing::is_leadership;
 use crate::{At, ClientError, Cluster, Result, Target, Topics};
 use logbus_model::{ErrorCode, Uuid};
 use logbus_wire::messages::share_acknowledge::{
-    AcknowledgePartition, AcknowledgeTopic, AcknowledgementBatch as ToldBatch, ShareAcknowledgeRequest,
+    AcknowledgePartition, AcknowledgeTopic, AcknowledgementBatch as AcknowledgeBatch, ShareAcknowledgeRequest,
 };
 use logbus_wire::messages::share_fetch::{
     AcknowledgementBatch, FetchPartition, FetchTopic, ForgottenTopic, PartitionData, ShareFetchRequest,
     ShareFetchResponse,
 };
 
-/// What a leader said to the verdicts on one partition.
+/// A leader's result for the acknowledgements of one partition.
 #[derive(Clone, Debug)]
 pub struct Acknowledged {
     /// The topic.
     pub topic: String,
     /// The partition.
     pub partition: i32,
-    /// The offsets, gaps among them.
+    /// The acknowledged offsets, including gaps.
     pub offsets: Vec<i64>,
-    /// Why they were not taken.
+    /// The error, if the acknowledgements failed.
     pub error: Option<(ErrorCode, Option<String>)>,
 }
 
-/// Offsets that were handed out and of which nothing was said yet.
+/// Acquired offsets that are not acknowledged yet.
 #[derive(Debug)]
 struct Held {
     leader: i32,
@@ -66,7 +66,7 @@ pub struct ShareConsumer {
 }
 
 impl ShareConsumer {
-    /// A member for these topics; it joins with the first poll.
+    /// Creates a consumer for these topics. It joins the group on the first poll.
     pub fn subscribe(cluster: Cluster, config: ShareConfig, topics: Vec<String>) -> ShareConsumer {
         let member = ShareMember::new(cluster.clone(), config.group.clone(), config.rack.clone(), topics.clone());
         ShareConsumer {
@@ -88,8 +88,8 @@ impl ShareConsumer {
         }
     }
 
-    /// Waits up to `timeout` for records. An empty answer means that none came in time. What the last poll gave is
-    /// accepted by this, unless acknowledgements are explicit.
+    /// Waits up to `timeout` for records. The result is empty if none arrived in time. In implicit acknowledgement
+    /// mode, this accepts the records of the previous poll.
     pub async fn poll(&mut self, timeout: Duration) -> Result<Vec<ShareRecords>> {
         let deadline = Instant::now().checked_add(timeout);
         self.accept_what_is_left();
@@ -119,7 +119,8 @@ impl ShareConsumer {
         }
     }
 
-    /// Says what became of a record that the last poll gave; `false` when it gave no such record, or it was said already.
+    /// Acknowledges a record from the last poll. Returns `false` if there is no such record or it is already
+    /// acknowledged.
     pub fn acknowledge(&mut self, topic: &str, partition: i32, offset: i64, verdict: Acknowledge) -> bool {
         let tip = self.held.keys().find(|(id, p)| *p == partition && self.names.get(id).is_some_and(|n| n == topic));
         let Some(tip) = tip.copied() else { return false };
@@ -135,7 +136,7 @@ impl ShareConsumer {
     fn accept_what_is_left(&mut self) {
         let held = std::mem::take(&mut self.held);
         if !self.config.implicit {
-            // What nobody spoke of stays with this member until its session or the lock ends.
+            // Unacknowledged records stay with this member until its session or the acquisition lock expires.
             self.held = held.into_iter().filter(|(_, held)| !held.offsets.is_empty()).collect();
             return;
         }
@@ -146,12 +147,13 @@ impl ShareConsumer {
         }
     }
 
-    /// What leaders said to verdicts since this was asked last.
+    /// Takes the acknowledgement results since the last call.
     pub fn take_acknowledged(&mut self) -> Vec<Acknowledged> {
         std::mem::take(&mut self.acknowledged)
     }
 
-    /// Tells the leaders all verdicts and waits for their answers, which [`ShareConsumer::take_acknowledged`] gives.
+    /// Sends all pending acknowledgements and waits for the responses. [`ShareConsumer::take_acknowledged`] returns the
+    /// results.
     pub async fn commit(&mut self) -> Result<()> {
         self.accept_what_is_left();
         self.drain().await?;
@@ -169,17 +171,17 @@ impl ShareConsumer {
         Ok(())
     }
 
-    /// Tells what was said of records, gives the rest back, and leaves the group.
+    /// Sends pending acknowledgements, releases the remaining records and leaves the group.
     ///
     /// # Errors
-    /// [`ClientError`] when the coordinator refuses. The answers to verdicts are in the list that comes with it.
+    /// [`ClientError`] if the coordinator returns an error. The acknowledgement results are returned either way.
     pub async fn close(mut self) -> (Vec<Acknowledged>, Result<()>) {
         let result = self.end().await;
         (std::mem::take(&mut self.acknowledged), result)
     }
 
     async fn end(&mut self) -> Result<()> {
-        // A fetch that is under way would take records with it that nobody gives back.
+        // An in-flight fetch could acquire records that would never be released.
         let drained = self.drain().await;
         let leaders: Vec<i32> = self.sessions.keys().copied().collect();
         for leader in leaders {
@@ -221,7 +223,7 @@ impl ShareConsumer {
         Ok(())
     }
 
-    /// Looks at the cluster anew, after a moment.
+    /// Schedules a metadata refresh after the retry backoff.
     fn look_again(&mut self) {
         self.stale = true;
         self.pause_until = Some(Instant::now() + self.cluster.config().retry_backoff);
@@ -243,7 +245,7 @@ impl ShareConsumer {
                 }
             }
         }
-        // A leader that leads nothing of this member's any more may still wait for verdicts.
+        // A broker that no longer leads any assigned partition may still be owed acknowledgements.
         let orphans: Vec<i32> = self.sessions.keys().filter(|id| !by_leader.contains_key(id)).copied().collect();
         for leader in orphans.into_iter().filter(|id| !self.busy.contains(id)).collect::<Vec<_>>() {
             if let Some(turn) = self.sessions.get_mut(&leader).and_then(Session::close) {
@@ -340,7 +342,7 @@ impl ShareConsumer {
                 self.take_partition(leader, tip, p)?;
             }
         }
-        // Partitions of which the answer says nothing have nothing to object.
+        // Acknowledgements succeeded for partitions that the response omits.
         for (tip, verdicts) in told {
             self.settled(tip, &verdicts, ErrorCode::None, None);
         }
@@ -389,7 +391,7 @@ impl ShareConsumer {
 
     async fn tell(&mut self, leader: i32, turn: Turn) -> Result<()> {
         let batch = |verdicts: &Verdicts| {
-            let of = |run: super::session::Run| ToldBatch {
+            let of = |run: super::session::Run| AcknowledgeBatch {
                 first_offset: run.first,
                 last_offset: run.last,
                 acknowledge_types: vec![run.verdict as i8],
@@ -444,7 +446,8 @@ impl ShareConsumer {
         Ok(())
     }
 
-    /// The leader knows the session no more, or cannot be reached: what it holds it gives to others.
+    /// Handles a share session that is lost or whose leader is unreachable. The leader redelivers its records to other
+    /// members.
     fn lose_session(&mut self, leader: i32, told: BTreeMap<Tip, Verdicts>, code: ErrorCode, message: Option<String>) {
         let untold = self.sessions.entry(leader).or_default().reset();
         self.failed(told, code, message.clone());

@@ -1,4 +1,4 @@
-//! Membership in a share group: heartbeats that join, keep and leave, and bring the partitions.
+//! Share group membership. The member joins, stays and leaves through heartbeats, whose responses carry its assignment.
 
 use std::time::{Duration, Instant};
 
@@ -7,16 +7,16 @@ use crate::{ClientError, Cluster, Result, Target};
 use logbus_model::{ErrorCode, Uuid};
 use logbus_wire::messages::share_group_heartbeat::ShareGroupHeartbeatRequest;
 
-/// The epoch that joins.
+/// The member epoch for joining the group.
 const JOIN: i32 = 0;
-/// The epoch that leaves.
+/// The member epoch for leaving the group.
 const LEAVE: i32 = -1;
 
 #[derive(Debug)]
 pub(super) struct ShareMember {
     cluster: Cluster,
     pub(super) group: String,
-    /// The member chooses its own id and keeps it.
+    /// The member id, which the member generates and keeps.
     pub(super) id: String,
     epoch: i32,
     rack: Option<String>,
@@ -31,7 +31,7 @@ impl ShareMember {
     }
 
     fn request(&self, epoch: i32) -> ShareGroupHeartbeatRequest {
-        // What the coordinator knows already is not said again.
+        // Omit the fields that the coordinator already knows.
         let is_new = epoch == JOIN;
         ShareGroupHeartbeatRequest {
             group_id: self.group.clone(),
@@ -42,12 +42,12 @@ impl ShareMember {
         }
     }
 
-    /// Tells the coordinator that this member lives; gives its partitions when they are others than before.
+    /// Sends a heartbeat and returns the assignment if it has changed.
     pub(super) async fn heartbeat(&mut self) -> Result<Option<Vec<Tip>>> {
         let answer = self.cluster.request(Target::Group(&self.group), &self.request(self.epoch)).await?;
         match ErrorCode::from_code(answer.error_code) {
             ErrorCode::None => {}
-            // The coordinator forgot this member: it joins again, with nothing.
+            // The member was fenced. It rejoins with an empty assignment.
             ErrorCode::UnknownMemberId | ErrorCode::FencedMemberEpoch => {
                 self.epoch = JOIN;
                 self.next_heartbeat = Instant::now();
@@ -67,7 +67,7 @@ impl ShareMember {
         Ok(answer.assignment.map(flat))
     }
 
-    /// Leaves, so that others get its partitions at once.
+    /// Leaves the group, so that the partitions are reassigned at once.
     pub(super) async fn leave(&mut self) -> Result<()> {
         if self.epoch == JOIN {
             return Ok(());

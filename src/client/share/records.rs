@@ -1,4 +1,4 @@
-//! Records that were handed out, and at which offsets of them there is no record at all.
+//! Acquired records, and the gaps among their offsets.
 
 use std::collections::BTreeSet;
 
@@ -9,21 +9,21 @@ use crate::{ClientError, Result};
 use logbus_wire::batch::{Record, TimestampType, batches};
 use logbus_wire::messages::share_fetch::AcquiredRecords;
 
-/// More offsets than any broker hands out at once (`group.share.partition.max.record.locks` ends at 10000).
+/// A sanity limit, above what any broker delivers at once (`group.share.partition.max.record.locks` is at most 10000).
 const MOST_AT_ONCE: i64 = 1 << 20;
 
-/// One record, and how often it was handed out.
+/// A record with its delivery count.
 #[derive(Debug)]
 pub struct ShareRecord<'a> {
     /// The record.
     pub record: &'a Record<'a>,
-    /// 1 for the first time.
+    /// Number of deliveries, starting at 1.
     pub delivery_count: i16,
-    /// What its timestamp means.
+    /// The type of the record's timestamp.
     pub times: TimestampType,
 }
 
-/// Records of one partition that this member holds until it says what became of them.
+/// Records of one partition that this member has acquired and must acknowledge.
 #[derive(Clone, Debug)]
 pub struct ShareRecords {
     /// The topic.
@@ -35,7 +35,7 @@ pub struct ShareRecords {
 }
 
 impl ShareRecords {
-    /// Keeps what an answer says of a partition.
+    /// Wraps one partition's data from a ShareFetch response.
     pub(super) fn new(topic: String, partition: i32, raw: Bytes, mut acquired: Vec<AcquiredRecords>) -> ShareRecords {
         acquired.sort_by_key(|range| range.first_offset);
         ShareRecords { topic, partition, raw, acquired }
@@ -50,7 +50,7 @@ impl ShareRecords {
         self.acquired.get(at).filter(|range| range.first_offset <= offset)
     }
 
-    /// Calls `visit` for each record that this member holds, up to and with the one for which it returns `false`.
+    /// Calls `visit` for each acquired record, until it returns `false`.
     ///
     /// # Errors
     /// [`ClientError::Records`] for a corrupt batch.
@@ -73,14 +73,17 @@ impl ShareRecords {
         .map(drop)
     }
 
-    /// The offsets at which it holds a record, and those at which there is none: control records, and what compaction
-    /// took away.
+    /// Splits the acquired offsets into those with a record and the gaps, which are control records and compacted
+    /// records.
     pub(super) fn offsets(&self) -> Result<(BTreeSet<i64>, BTreeSet<i64>)> {
         let mut all: BTreeSet<i64> = BTreeSet::new();
         for range in &self.acquired {
             let width = range.last_offset.saturating_sub(range.first_offset);
             if width >= MOST_AT_ONCE || all.len() as i64 >= MOST_AT_ONCE {
-                return Err(ClientError::Config(format!("{} was handed out in too wide ranges", self.name())));
+                return Err(ClientError::Config(format!(
+                    "the broker delivered too many offsets of {} at once",
+                    self.name()
+                )));
             }
             all.extend(range.first_offset..=range.last_offset);
         }
@@ -99,7 +102,7 @@ impl ShareRecords {
         Ok((held, gaps))
     }
 
-    /// Whether every offset of every batch has a record, so that none needs to be looked at.
+    /// Returns whether every offset in every batch has a record, so that no batch needs decoding.
     fn is_dense(&self) -> bool {
         batches(&self.raw).map_while(std::result::Result::ok).all(|(header, _)| {
             let offsets = header.last_offset().0 - header.base_offset.0 + 1;
@@ -124,7 +127,7 @@ mod tests {
     }
 
     #[test]
-    fn only_what_was_handed_out_is_seen_and_holes_are_gaps() {
+    fn visits_only_acquired_records_and_reports_gaps() {
         let mut raw = batch(10, &["a", "b", "c"]);
         raw.extend(batch(15, &["d"]));
         let range =

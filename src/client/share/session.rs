@@ -1,30 +1,30 @@
-//! What one leader is asked and told. A share session lives at the leader and counts its requests: the first names all
-//! partitions, those behind it only what changed.
+//! The share session with one leader. The leader stores the session and numbers its requests by epoch. The first
+//! request lists all partitions, and later ones only the changes.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use logbus_model::Uuid;
 
-/// What became of a record.
+/// The acknowledgement type of a record.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Acknowledge {
     /// There is no record at this offset.
     Gap = 0,
-    /// It was processed.
+    /// The record was processed.
     Accept = 1,
-    /// It is to be handed out again.
+    /// The record should be delivered again.
     Release = 2,
-    /// It is not to be handed out again.
+    /// The record should not be delivered again.
     Reject = 3,
 }
 
-/// A partition, as the wire names it.
+/// A topic id and a partition index.
 pub(super) type Tip = (Uuid, i32);
 
-/// Offsets with what became of them.
+/// Acknowledgement types by offset.
 pub(super) type Verdicts = BTreeMap<i64, Acknowledge>;
 
-/// Neighbouring offsets with one verdict.
+/// A range of consecutive offsets with the same acknowledgement type.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Run {
     pub(super) first: i64,
@@ -32,7 +32,7 @@ pub(super) struct Run {
     pub(super) verdict: Acknowledge,
 }
 
-/// Verdicts as the wire wants them: runs of neighbours.
+/// Groups acknowledgements into ranges of consecutive offsets, as the protocol requires.
 pub(super) fn runs(verdicts: &Verdicts) -> Vec<Run> {
     let mut runs: Vec<Run> = Vec::new();
     for (&offset, &verdict) in verdicts {
@@ -47,15 +47,15 @@ pub(super) fn runs(verdicts: &Verdicts) -> Vec<Run> {
 /// A session with one leader.
 #[derive(Debug, Default)]
 pub(super) struct Session {
-    /// The number of the next request; 0 opens the session.
+    /// The epoch of the next request. 0 opens the session.
     epoch: i32,
-    /// What the leader knows to be wanted.
+    /// The partitions that the leader has in the session.
     partitions: BTreeSet<Tip>,
-    /// What it has not been told yet.
+    /// Acknowledgements that have not been sent yet.
     pub(super) verdicts: BTreeMap<Tip, Verdicts>,
 }
 
-/// The partitions and verdicts of one request.
+/// The partitions and acknowledgements of one request.
 #[derive(Debug, Default)]
 pub(super) struct Turn {
     pub(super) epoch: i32,
@@ -64,7 +64,7 @@ pub(super) struct Turn {
 }
 
 impl Session {
-    /// The number that ends a session.
+    /// The epoch that closes a session.
     pub(super) const FINAL: i32 = -1;
 
     pub(super) const fn is_open(&self) -> bool {
@@ -77,12 +77,12 @@ impl Session {
         epoch
     }
 
-    /// The next request for records of `wanted`.
+    /// Builds the next ShareFetch update for the partitions in `wanted`.
     pub(super) fn fetch(&mut self, wanted: &BTreeSet<Tip>) -> Turn {
         let epoch = self.next_epoch();
         let mut topics: BTreeMap<Tip, Verdicts> =
             wanted.difference(&self.partitions).map(|tip| (*tip, Verdicts::new())).collect();
-        // A session that is being opened knows of nothing that was handed out.
+        // A new session has no acquired records to acknowledge.
         if epoch > 0 {
             topics.extend(std::mem::take(&mut self.verdicts));
         }
@@ -91,7 +91,7 @@ impl Session {
         Turn { epoch, topics, forgotten }
     }
 
-    /// The next request that only tells; `None` when there is nothing to tell or nobody to hear it.
+    /// Builds the next ShareAcknowledge update. Returns `None` if nothing is pending or the session is not open.
     pub(super) fn acknowledge(&mut self) -> Option<Turn> {
         if !self.is_open() || self.verdicts.is_empty() {
             return None;
@@ -99,7 +99,8 @@ impl Session {
         Some(Turn { epoch: self.next_epoch(), topics: std::mem::take(&mut self.verdicts), forgotten: Vec::new() })
     }
 
-    /// The last request; `None` when the session was never opened. What was handed out and not told of is given back.
+    /// Builds the final update, which releases all unacknowledged records. Returns `None` if the session was never
+    /// opened.
     pub(super) fn close(&mut self) -> Option<Turn> {
         let was_open = self.is_open();
         self.epoch = 0;
@@ -108,7 +109,7 @@ impl Session {
         was_open.then_some(Turn { epoch: Session::FINAL, topics, forgotten: Vec::new() })
     }
 
-    /// Begins anew; gives what can no longer be told.
+    /// Resets the session and returns the acknowledgements that can no longer be sent.
     pub(super) fn reset(&mut self) -> BTreeMap<Tip, Verdicts> {
         self.epoch = 0;
         self.partitions.clear();
@@ -127,7 +128,7 @@ mod tests {
     }
 
     #[test]
-    fn neighbours_with_one_verdict_are_a_run() {
+    fn groups_consecutive_offsets_of_the_same_type() {
         use Acknowledge::{Accept, Gap, Reject};
         let verdicts = Verdicts::from([(3, Accept), (4, Accept), (5, Gap), (7, Reject), (8, Reject)]);
         let told: Vec<(i64, i64, i8)> =
@@ -136,7 +137,7 @@ mod tests {
     }
 
     #[test]
-    fn the_first_request_names_everything_and_the_next_only_what_changed() {
+    fn only_the_first_request_lists_all_partitions() {
         let mut session = Session::default();
         let first = session.fetch(&wanted(&[0, 1]));
         assert_eq!((first.epoch, first.topics.len()), (0, 2));
@@ -150,7 +151,7 @@ mod tests {
     }
 
     #[test]
-    fn a_session_that_was_never_opened_is_told_nothing() {
+    fn sends_no_acknowledgements_before_the_session_is_open() {
         let mut session = Session::default();
         session.verdicts.insert((T, 0), Verdicts::from([(1, Acknowledge::Accept)]));
         assert!(session.acknowledge().is_none());

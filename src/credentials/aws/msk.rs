@@ -1,4 +1,4 @@
-//! The one message of `AWS_MSK_IAM`, as Amazon's library for Java writes it.
+//! The single client message of `AWS_MSK_IAM`, in the format of Amazon's Java library.
 
 use serde_json::{Map, Value};
 
@@ -9,10 +9,10 @@ use crate::oauth::base64_url;
 
 const VERSION: &str = "2020_10_22";
 
-/// How long a signature holds, in seconds: a broker takes none that holds for longer.
+/// The validity period of a signature, in seconds. Brokers reject longer periods.
 const SECONDS: u32 = 900;
 
-/// What a client sends to the broker that it calls `host`.
+/// Builds the message that a client sends to the broker with this host name.
 pub fn payload(key: &AwsKey, region: &str, host: &str, user_agent: &str, now: TimestampMs) -> Vec<u8> {
     let scope = Scope { region, service: "kafka-cluster", host, seconds: SECONDS };
     let signed = presigned(key, scope, &[("Action", "kafka-cluster:Connect")], now);
@@ -24,7 +24,7 @@ pub fn payload(key: &AwsKey, region: &str, host: &str, user_agent: &str, now: Ti
     Value::Object(message).to_string().into_bytes()
 }
 
-/// The same as a token for OAUTHBEARER: a signed address of the service, in base64.
+/// Builds the equivalent OAUTHBEARER token: a presigned service URL in base64.
 pub fn bearer_token(key: &AwsKey, region: &str, user_agent: &str, now: TimestampMs) -> String {
     let host = format!("kafka.{region}.amazonaws.com");
     let scope = Scope { region, service: "kafka-cluster", host: &host, seconds: SECONDS };
@@ -34,13 +34,13 @@ pub fn bearer_token(key: &AwsKey, region: &str, user_agent: &str, now: Timestamp
     base64_url(format!("https://{host}/?{}", query.join("&")).as_bytes())
 }
 
-/// Whether a broker's answer says that it took the message.
+/// Returns whether the broker's response acknowledges the message.
 pub fn is_acknowledged(answer: &[u8]) -> bool {
     let answer: Option<Value> = serde_json::from_slice(answer).ok();
     answer.is_some_and(|answer| answer["version"] == VERSION && answer["request-id"].is_string())
 }
 
-/// The region in the name of a broker, such as `us-east-1`.
+/// Returns the region in a broker's host name, such as `us-east-1`.
 pub fn region_of(host: &str) -> Option<&str> {
     // From the right, because the cluster's name comes first and may look like a region.
     host.rsplit('.').find(|label| {
@@ -68,7 +68,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_message_has_the_members_that_brokers_of_msk_read() {
+    fn the_message_has_the_fields_that_msk_reads() {
         let key = AwsKey { id: "AKID".into(), secret: "secret".into(), session: Some("ses/sion".into()) };
         let host = "b-1.demo.abc.c2.kafka.us-east-1.amazonaws.com";
         let message = payload(&key, "us-east-1", host, "logbus", TimestampMs(1_440_938_160_000));
@@ -93,7 +93,7 @@ mod tests {
     }
 
     #[test]
-    fn a_token_is_a_signed_address() {
+    fn a_token_is_a_presigned_url() {
         let key = AwsKey { id: "AKID".into(), secret: "secret".into(), session: None };
         let token = bearer_token(&key, "eu-west-1", "logbus", TimestampMs(1_440_938_160_000));
         let address = String::from_utf8(crate::oauth::from_base64_url(&token).unwrap()).unwrap();
@@ -111,7 +111,7 @@ mod tests {
     }
 
     #[test]
-    fn the_region_stands_in_a_brokers_name() {
+    fn finds_the_region_in_a_host_name() {
         for (host, region) in [
             ("b-1.demo.abc.c2.kafka.us-east-1.amazonaws.com", Some("us-east-1")),
             ("boot-x.c1.kafka-serverless.ap-southeast-2.amazonaws.com", Some("ap-southeast-2")),

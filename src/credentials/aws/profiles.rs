@@ -8,17 +8,17 @@ use super::signing::AwsKey;
 #[derive(Clone, Default)]
 pub struct Profiles(BTreeMap<String, Profile>);
 
-/// What a profile says.
+/// The settings of one profile.
 #[derive(Clone, Default)]
 pub struct Profile(BTreeMap<String, String>);
 
 impl Profiles {
-    /// Reads the two files; where both say something, the one with the credentials counts.
+    /// Parses both files. The credentials file takes precedence.
     pub fn parse(credentials: &str, config: &str) -> Profiles {
         let mut profiles = Profiles::default();
         profiles.add(config, |section| match section {
             "default" => Some(section),
-            // The config file has sections that are no profiles.
+            // The config file also has sections that are not profiles.
             _ => section.strip_prefix("profile").filter(|rest| rest.starts_with(char::is_whitespace)).map(str::trim),
         });
         profiles.add(credentials, |section| Some(section));
@@ -37,7 +37,7 @@ impl Profiles {
                 profile = name(section.trim()).map(str::to_owned);
                 continue;
             }
-            // What is set in from the margin belongs to the line above it, and to none of the settings used here.
+            // An indented line is a nested setting, and none of those are used here.
             if let (Some(profile), Some((key, value)), false) = (&profile, line.split_once('='), is_nested) {
                 let value = value.split(" #").next().unwrap_or(value).trim();
                 let entry = self.0.entry(profile.clone()).or_default();
@@ -46,19 +46,19 @@ impl Profiles {
         }
     }
 
-    /// A profile.
+    /// Returns a profile by name.
     pub fn get(&self, name: &str) -> Option<&Profile> {
         self.0.get(name)
     }
 }
 
 impl Profile {
-    /// A setting that is not empty.
+    /// Returns a setting, unless it is empty.
     pub fn get(&self, name: &str) -> Option<&str> {
         self.0.get(name).map(String::as_str).filter(|value| !value.is_empty())
     }
 
-    /// Its own key.
+    /// Returns the profile's static credentials.
     pub fn key(&self) -> Option<AwsKey> {
         Some(AwsKey {
             id: self.get("aws_access_key_id")?.to_owned(),
@@ -67,7 +67,7 @@ impl Profile {
         })
     }
 
-    /// The setting by which it would have to ask AWS for a key.
+    /// Returns the setting, if any, that requires a call to AWS to get credentials.
     pub fn asks_aws(&self) -> Option<&'static str> {
         ["role_arn", "web_identity_token_file", "sso_session", "sso_start_url", "sso_account_id", "login_session"]
             .into_iter()
@@ -80,7 +80,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn both_files_make_the_profiles() {
+    fn merges_profiles_from_both_files() {
         let credentials = "# mine\n[default]\naws_access_key_id = A\naws_secret_access_key=s=1/+\n\n[ci]\nAWS_ACCESS_KEY_ID=B\n\
                            aws_secret_access_key = t # old\naws_session_token = u\n";
         let config = "[default]\nregion = eu-west-1\naws_access_key_id = other\n[profile ci]\nregion=us-east-1\ns3 =\n  \

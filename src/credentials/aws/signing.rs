@@ -1,4 +1,4 @@
-//! Signature Version 4, as it goes into the query of an address.
+//! AWS Signature Version 4 for presigned URLs.
 
 use std::fmt::Write as _;
 
@@ -8,11 +8,11 @@ use ring::{digest, hmac};
 /// An access key.
 #[derive(Clone, PartialEq, Eq)]
 pub struct AwsKey {
-    /// Its id.
+    /// The access key id.
     pub id: String,
-    /// Its secret.
+    /// The secret access key.
     pub secret: String,
-    /// What goes with keys that end.
+    /// The session token of temporary credentials.
     pub session: Option<String>,
 }
 
@@ -22,20 +22,20 @@ impl std::fmt::Debug for AwsKey {
     }
 }
 
-/// What a signature is good for.
+/// The scope of a signature.
 #[derive(Clone, Copy, Debug)]
 pub struct Scope<'a> {
     /// The region.
     pub region: &'a str,
     /// The service.
     pub service: &'a str,
-    /// The host that is asked.
+    /// The host that the request is sent to.
     pub host: &'a str,
-    /// For how long.
+    /// The validity period, in seconds.
     pub seconds: u32,
 }
 
-/// Signs `GET https://HOST/?QUERY` and gives the whole query, in its order and not encoded.
+/// Signs `GET https://HOST/?QUERY` and returns all query parameters, in order and not percent-encoded.
 pub fn presigned(key: &AwsKey, scope: Scope<'_>, query: &[(&str, &str)], now: TimestampMs) -> Vec<(String, String)> {
     let at = jiff::Timestamp::from_millisecond(now.0).unwrap_or_default();
     let (time, day) = (at.strftime("%Y%m%dT%H%M%SZ").to_string(), at.strftime("%Y%m%d").to_string());
@@ -76,7 +76,7 @@ fn hex(bytes: &[u8]) -> String {
     })
 }
 
-/// All but letters, digits and `-._~` as `%XX`.
+/// Percent-encodes everything except letters, digits and `-._~`.
 pub(super) fn encoded(text: &str) -> String {
     text.bytes().fold(String::new(), |mut out, byte| {
         if byte.is_ascii_alphanumeric() || b"-._~".contains(&byte) {
@@ -94,10 +94,10 @@ mod tests {
 
     const UNRESERVED: &str = "-._~0123456789ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz";
 
-    /// AWS's own test suite for Signature Version 4 (`tests/aws-signing-test-suite/v4` of awslabs/aws-c-auth): the cases
-    /// whose request is a GET of `/` with the header `host` alone, and their `query-signature.txt`.
+    /// Uses AWS's test suite for Signature Version 4 (`tests/aws-signing-test-suite/v4` in awslabs/aws-c-auth): the
+    /// cases that GET `/` with only the `host` header, and their `query-signature.txt`.
     #[test]
-    fn signatures_are_those_of_the_test_suite_of_aws() {
+    fn signatures_match_the_aws_test_suite() {
         let now = TimestampMs("2015-08-30T12:36:00Z".parse::<jiff::Timestamp>().unwrap().as_millisecond());
         let scope = Scope { region: "us-east-1", service: "service", host: "example.amazonaws.com", seconds: 3600 };
         let plain = AwsKey {

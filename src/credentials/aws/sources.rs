@@ -1,4 +1,4 @@
-//! Where a key comes from: Amazon's order of sources, without those that ask the network.
+//! Credential lookup in the order of Amazon's provider chain, without the providers that use the network.
 
 use logbus_model::TimestampMs;
 use serde_json::Value;
@@ -7,45 +7,45 @@ use super::msk::{is_aws_host, region_of};
 use super::profiles::{Profile, Profiles};
 use super::signing::AwsKey;
 
-/// What a machine has at hand.
+/// The local sources of AWS credentials.
 pub struct Sources<'a> {
-    /// A variable of the environment.
+    /// Looks up an environment variable.
     pub variable: &'a dyn Fn(&str) -> Option<String>,
-    /// A system property of Java, as `KAFKA_OPTS` sets it.
+    /// Looks up a Java system property, as set in `KAFKA_OPTS`.
     pub property: &'a dyn Fn(&str) -> Option<String>,
     /// The profiles in `~/.aws`.
     pub profiles: &'a Profiles,
 }
 
-/// Where a key is.
+/// The result of a credential lookup.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Found {
-    /// Here.
+    /// Static credentials.
     Key(AwsKey),
-    /// In what this command prints (`credential_process`).
+    /// A command that prints the credentials (`credential_process`).
     Command(String),
 }
 
-/// What to do where only AWS itself could give a key.
-const ADVICE: &str = "set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY (`aws configure export-credentials --format env` \
-                      prints them for any profile or role), or name a profile that has them with awsProfileName";
+/// The hint for credentials that could only be obtained from AWS.
+const ADVICE: &str = "set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY (`aws configure export-credentials --format env` prints them \
+     for any profile or role), or set awsProfileName to a profile that has them";
 
 impl Sources<'_> {
-    /// Finds the key that a login module's options ask for.
+    /// Finds the credentials that a login module's options select.
     ///
     /// # Errors
-    /// In a sentence, when there is none without asking the network.
+    /// A message if no credentials are available without using the network.
     pub fn find(&self, option: impl Fn(&str) -> Option<String>) -> Result<Found, String> {
         let unusable = |why: String| {
-            format!("no AWS key is at hand: {why}. Containers and machines are not asked for theirs: {ADVICE}")
+            format!("no AWS credentials found: {why}. Container and instance credentials are not supported: {ADVICE}")
         };
         if let Some(name) = option("awsProfileName") {
             // Falling back to other keys would authenticate as a different identity than the configured one.
             return self.of_profile(&name).map_err(|why| format!("cannot use awsProfileName={name}: {why}; {ADVICE}"));
         }
         if option("awsRoleArn").is_some() {
-            // Any other key would log in as somebody else.
-            return Err(format!("awsRoleArn has AWS STS asked for a key, which is not supported: {ADVICE}"));
+            // Any other key would authenticate as a different identity.
+            return Err(format!("awsRoleArn requires a call to AWS STS, which is not supported: {ADVICE}"));
         }
         if option("awsAddDefaultProviders").is_some_and(|text| text != "true") {
             return Err(unusable("awsAddDefaultProviders is off and awsProfileName is not set".into()));
@@ -62,7 +62,7 @@ impl Sources<'_> {
             ("aws.webIdentityTokenFile", self.system_property("aws.webIdentityTokenFile")),
         ];
         if let Some((name, _)) = web_identity.iter().find(|(_, file)| file.is_some()) {
-            return Err(format!("{name} has AWS STS asked for a key, which is not supported: {ADVICE}"));
+            return Err(format!("{name} requires a call to AWS STS, which is not supported: {ADVICE}"));
         }
         self.of_profile(&self.default_profile()).map_err(unusable)
     }
@@ -81,17 +81,17 @@ impl Sources<'_> {
 
     fn of_profile(&self, name: &str) -> Result<Found, String> {
         let profile = self.profiles.get(name).ok_or_else(|| format!("there is no profile {name} in ~/.aws"))?;
-        // A role is taken with the key of the profile, and is not that key's own.
+        // The profile's key is only used to assume the role, and is a different identity.
         let role = profile.asks_aws();
         match (role, profile.key(), profile.get("credential_process")) {
             (None, Some(key), _) => Ok(Found::Key(key)),
             (None, None, Some(command)) => Ok(Found::Command(command.to_owned())),
-            (None, None, None) => Err(format!("profile {name} has no key")),
-            (Some(setting), ..) => Err(format!("{setting} of profile {name} has AWS asked for a key")),
+            (None, None, None) => Err(format!("profile {name} has no credentials")),
+            (Some(setting), ..) => Err(format!("{setting} in profile {name} requires a call to AWS")),
         }
     }
 
-    /// The region, where the broker's name has none.
+    /// Returns the configured region, for brokers whose host name contains none.
     pub fn region(&self, profile: Option<&str>) -> Option<String> {
         let named = |name: &str| self.profiles.get(name).and_then(|profile: &Profile| profile.get("region"));
         self.system_property("aws.region")
@@ -112,12 +112,12 @@ fn trimmed(text: String) -> String {
     text.trim().to_owned()
 }
 
-/// The key that a `credential_process` printed, and its end if it has one.
+/// Parses the output of a `credential_process` into a key and its expiry time, if any.
 ///
 /// # Errors
-/// When it printed something else; nothing of that is repeated.
+/// A message if the output is invalid. The message does not include the output.
 pub fn of_process(printed: &[u8]) -> Result<(AwsKey, Option<TimestampMs>), String> {
-    let printed: Value = serde_json::from_slice(printed).map_err(|_| "it printed no JSON".to_owned())?;
+    let printed: Value = serde_json::from_slice(printed).map_err(|_| "its output is not JSON".to_owned())?;
     let text = |name: &str| printed.get(name).and_then(Value::as_str).map(str::to_owned);
     match (text("AccessKeyId"), text("SecretAccessKey")) {
         (Some(id), Some(secret)) => {
@@ -125,7 +125,7 @@ pub fn of_process(printed: &[u8]) -> Result<(AwsKey, Option<TimestampMs>), Strin
             let end = end.map(|end| TimestampMs(end.as_millisecond()));
             Ok((AwsKey { id, secret, session: text("SessionToken") }, end))
         }
-        _ => Err("it printed no AccessKeyId with its SecretAccessKey".into()),
+        _ => Err("its output lacks AccessKeyId or SecretAccessKey".into()),
     }
 }
 
@@ -158,7 +158,7 @@ mod tests {
     }
 
     #[test]
-    fn keys_are_taken_in_amazons_order() {
+    fn follows_the_order_of_amazons_provider_chain() {
         let own = [("AWS_ACCESS_KEY_ID", " E "), ("AWS_SECRET_ACCESS_KEY", "s")];
         assert_eq!(id(find(&own, &[("awsProfileName", "ci")])), "C");
         assert_eq!(id(find(&own, &[])), "E");
@@ -169,13 +169,13 @@ mod tests {
     }
 
     #[test]
-    fn what_only_aws_could_give_is_said_with_what_to_set() {
+    fn reports_unsupported_sources_with_a_hint() {
         for (variables, options, said) in [
-            (&[][..], &[("awsRoleArn", "arn")][..], "awsRoleArn has AWS STS asked"),
-            (&[("AWS_WEB_IDENTITY_TOKEN_FILE", "f")], &[], "AWS_WEB_IDENTITY_TOKEN_FILE has AWS STS asked"),
-            (&[("AWS_PROFILE", "role")], &[], "role_arn of profile role has AWS asked for a key"),
-            (&[("AWS_PROFILE", "empty")], &[], "profile empty has no key"),
-            (&[("AWS_PROFILE", "gone")], &[], "at hand: there is no profile gone in ~/.aws. C"),
+            (&[][..], &[("awsRoleArn", "arn")][..], "awsRoleArn requires a call to AWS STS"),
+            (&[("AWS_WEB_IDENTITY_TOKEN_FILE", "f")], &[], "AWS_WEB_IDENTITY_TOKEN_FILE requires a call to AWS STS"),
+            (&[("AWS_PROFILE", "role")], &[], "role_arn in profile role requires a call to AWS"),
+            (&[("AWS_PROFILE", "empty")], &[], "profile empty has no credentials"),
+            (&[("AWS_PROFILE", "gone")], &[], "found: there is no profile gone in ~/.aws. C"),
             (&[], &[("awsProfileName", "gone"), ("awsAddDefaultProviders", "false")], "there is no profile gone"),
         ] {
             let why = find(variables, options).unwrap_err();
@@ -221,7 +221,7 @@ mod tests {
     }
 
     #[test]
-    fn a_process_prints_a_key() {
+    fn parses_credential_process_output() {
         let printed = br#"{"Version":1,"AccessKeyId":"A","SecretAccessKey":"s","SessionToken":"t",
             "Expiration":"1970-01-01T00:00:07Z"}"#;
         let (key, end) = of_process(printed).unwrap();

@@ -1,4 +1,4 @@
-//! What a client signs to be known by (RFC 7523): Kafka's `DefaultAssertionCreator`.
+//! Signed client assertions (RFC 7523), as in Kafka's `DefaultAssertionCreator`.
 
 use ring::rand::{SecureRandom as _, SystemRandom};
 use ring::signature::{ECDSA_P256_SHA256_FIXED_SIGNING, EcdsaKeyPair, RSA_PKCS1_SHA256, RsaKeyPair};
@@ -9,17 +9,17 @@ use logbus_model::{TimestampMs, base64_decode};
 use super::json::{Object, base64_url};
 use crate::{pbe, pem};
 
-/// How an assertion is signed.
+/// The signature algorithm of an assertion.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Signing {
     /// RSA with SHA-256.
     Rs256,
-    /// The curve P-256 with SHA-256.
+    /// ECDSA on P-256 with SHA-256.
     Es256,
 }
 
 impl Signing {
-    /// By its name.
+    /// Returns the algorithm with this name, ignoring case.
     pub fn named(name: &str) -> Option<Signing> {
         match name.to_ascii_uppercase().as_str() {
             "RS256" => Some(Signing::Rs256),
@@ -29,28 +29,28 @@ impl Signing {
     }
 }
 
-/// What is in an assertion.
+/// The contents of an assertion.
 #[derive(Clone, Debug)]
 pub struct Assertion {
-    /// How it is signed.
+    /// The signature algorithm.
     pub signing: Signing,
-    /// The header, but for the algorithm and the type.
+    /// The header, except for the algorithm and the type.
     pub header: Object,
-    /// The claims, but for times and id.
+    /// The claims, except for the times and the id.
     pub claims: Object,
-    /// For how long it holds.
+    /// Seconds from now until `exp`.
     pub valid_seconds: i64,
-    /// For how long it already holds.
+    /// Seconds from `nbf` until now.
     pub since_seconds: i64,
-    /// Whether it has an id.
+    /// Whether to include a `jti` claim.
     pub has_id: bool,
 }
 
 impl Assertion {
-    /// Signs one with the private key in a PEM file's text.
+    /// Signs an assertion with a PEM private key.
     ///
     /// # Errors
-    /// When the key cannot be used.
+    /// If the key cannot be used.
     pub fn sign(&self, key: &str, passphrase: Option<&str>, now: TimestampMs) -> Result<String, String> {
         let random = SystemRandom::new();
         let now = now.0.div_euclid(1000);
@@ -62,7 +62,7 @@ impl Assertion {
         claims.insert("nbf".into(), now.saturating_sub(self.since_seconds).into());
         if self.has_id {
             let mut id = [0; 16];
-            random.fill(&mut id).map_err(|_| "the system gives no random bytes")?;
+            random.fill(&mut id).map_err(|_| "cannot get random bytes from the operating system")?;
             claims.insert("jti".into(), base64_url(&id).into());
         }
         let part = |object: Object| base64_url(Value::Object(object).to_string().as_bytes());
@@ -71,35 +71,35 @@ impl Assertion {
         let signature = match self.signing {
             Signing::Rs256 => {
                 let key = RsaKeyPair::from_pkcs8(&key).or_else(|_| RsaKeyPair::from_der(&key));
-                let key = key.map_err(|error| format!("it is no RSA key that can sign: {error}"))?;
+                let key = key.map_err(|error| format!("not a usable RSA key: {error}"))?;
                 let mut signature = vec![0; key.public().modulus_len()];
                 key.sign(&RSA_PKCS1_SHA256, &random, signed.as_bytes(), &mut signature)
-                    .map_err(|_| "it cannot sign".to_owned())?;
+                    .map_err(|_| "signing failed".to_owned())?;
                 signature
             }
             Signing::Es256 => {
                 let key = EcdsaKeyPair::from_pkcs8(&ECDSA_P256_SHA256_FIXED_SIGNING, &key, &random);
                 let key = key.map_err(|error| {
                     format!(
-                        "it is no key of the curve P-256 with its public half: {error}; `openssl pkey -in OLD -out NEW` \
-                         writes it in"
+                        "not a P-256 key that includes its public key: {error}; `openssl pkey -in OLD -out NEW` adds \
+                         the public key"
                     )
                 })?;
-                key.sign(&random, signed.as_bytes()).map_err(|_| "it cannot sign".to_owned())?.as_ref().to_vec()
+                key.sign(&random, signed.as_bytes()).map_err(|_| "signing failed".to_owned())?.as_ref().to_vec()
             }
         };
         Ok(format!("{signed}.{}", base64_url(&signature)))
     }
 }
 
-/// The key in a text, which may also be its base64 alone.
+/// Decodes a private key from PEM or from bare base64.
 fn private_key(text: &str, passphrase: Option<&str>) -> Result<Vec<u8>, String> {
-    let damaged = || "it holds no private key in PEM".to_owned();
+    let damaged = || "the file contains no private key in PEM format".to_owned();
     for (label, der) in pem::blocks(text).map_err(|_| damaged())? {
         match label.as_str() {
             "PRIVATE KEY" | "RSA PRIVATE KEY" => return Ok(der),
             "ENCRYPTED PRIVATE KEY" => {
-                let passphrase = passphrase.ok_or("it is encrypted, and no passphrase is given")?;
+                let passphrase = passphrase.ok_or("the key is encrypted, and no passphrase is set")?;
                 return pbe::decrypt_key(&der, passphrase).map_err(|error| error.to_string());
             }
             _ => {}

@@ -1,4 +1,4 @@
-//! Whom a token names, for how long and for what.
+//! The principal, lifetime and scopes of a token.
 
 use serde_json::Value;
 
@@ -7,30 +7,30 @@ use logbus_model::TimestampMs;
 use super::json::Object;
 use super::jwt::Jwt;
 
-/// What a token says of who shows it.
+/// The claims of a token that Kafka uses.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Bearer {
-    /// The name: what stands behind `User:` in access control lists.
+    /// The principal name, which follows `User:` in ACLs.
     pub principal: String,
-    /// What the token was given for.
+    /// The scopes that the token grants.
     pub scopes: Vec<String>,
-    /// When it ends.
+    /// The expiry time.
     pub expires: TimestampMs,
-    /// When it was made, if it says so.
+    /// The issue time, if the token has one.
     pub issued: Option<TimestampMs>,
 }
 
 impl Bearer {
-    /// Reads a token as a client does that was just given it: its signature is the broker's business.
+    /// Parses a token on the client side. Verifying the signature is left to the broker.
     ///
     /// # Errors
-    /// What is wrong with it, in Kafka's words.
+    /// Kafka's message for the invalid token.
     pub fn of_own_token(token: &str, scope_claim: &str, subject_claim: &str) -> Result<Bearer, String> {
         let jwt = Jwt::parse(token).map_err(|error| error.to_string())?;
         Bearer::of_claims(&jwt.claims, scope_claim, subject_claim)
     }
 
-    /// Takes the claims that Kafka needs.
+    /// Extracts the claims that Kafka needs.
     pub(super) fn of_claims(claims: &Object, scope_claim: &str, subject_claim: &str) -> Result<Bearer, String> {
         let extracted = |name: &str| format!("Could not extract the '{name}' claim from the access token");
         let scopes = match claims.get(scope_claim) {
@@ -68,7 +68,7 @@ impl Bearer {
     }
 }
 
-/// A claim in seconds; parts of a second do not count.
+/// Returns a claim in whole seconds.
 pub(super) fn seconds(claims: &Object, name: &str) -> Result<Option<i64>, ()> {
     match claims.get(name) {
         None | Some(Value::Null) => Ok(None),
@@ -83,7 +83,7 @@ fn time(claims: &Object, name: &str) -> Result<Option<TimestampMs>, ()> {
     at.map(|seconds| seconds.checked_mul(1000).map(TimestampMs).ok_or(())).transpose()
 }
 
-/// A text without the blanks around it, as Java takes them away.
+/// Trims a required value as Java does, and rejects it if nothing is left.
 fn filled(name: &str, value: Option<&str>) -> Result<String, String> {
     match value {
         None => Err(format!("{name} value must be non-null")),
@@ -110,12 +110,12 @@ mod tests {
         let bearer = Bearer::of_own_token(&format!("e30.{claims}.AA"), "scp", "upn").unwrap();
         assert_eq!((bearer.principal.as_str(), bearer.scopes), ("alice", vec!["a".to_owned(), "b".to_owned()]));
         assert_eq!((bearer.expires, bearer.issued), (TimestampMs(1_000_000), Some(TimestampMs(400_000))));
-        // A list in one text is one scope, as Kafka has it.
+        // As in Kafka, a space-separated list in one string counts as one scope.
         assert_eq!(read(r#"{"sub":"a","exp":1,"scope":"a b"}"#).unwrap().scopes, ["a b"]);
     }
 
     #[test]
-    fn claims_that_lack_or_are_something_else_are_named() {
+    fn reports_missing_and_invalid_claims() {
         for (claims, said) in [
             (r#"{"sub":"a"}"#, "exp value must be non-null"),
             (r#"{"sub":"a","exp":-1}"#, "exp value must be non-negative; value given was \"-1000\""),

@@ -1,4 +1,4 @@
-//! What a listener holds to judge tokens, without ever waiting for the provider.
+//! A listener's token validator, which never waits for the identity provider.
 
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -13,7 +13,7 @@ use super::keeper::KeyKeeper;
 use super::keys::KeySet;
 use super::rules::{Refusal, TokenRules};
 
-/// The rules of a listener, the keys of its provider, and the decision when those are fetched anew. Who fetches them asks
+/// A listener's validation rules, its provider's keys, and their refresh schedule. The task that fetches the keys calls
 /// [`TokenChecker::wait`] and reports to [`TokenChecker::fetched`].
 pub struct TokenChecker {
     rules: TokenRules,
@@ -22,9 +22,9 @@ pub struct TokenChecker {
 }
 
 enum Source {
-    /// A file, which is read again when it has changed.
+    /// A file, which is reloaded when it changes.
     File { path: PathBuf, seen: Mutex<Option<SystemTime>> },
-    /// An endpoint; `wake` tells who fetches that there is something to do before its time.
+    /// An endpoint. `wake` notifies the fetch task of an early refresh.
     Endpoint { keeper: Mutex<KeyKeeper>, wake: Box<dyn Fn() + Send + Sync> },
 }
 
@@ -35,10 +35,10 @@ impl std::fmt::Debug for TokenChecker {
 }
 
 impl TokenChecker {
-    /// With the keys of a file.
+    /// Creates a validator with the keys in a file.
     ///
     /// # Errors
-    /// When there are none in it.
+    /// If the file does not contain a key set.
     pub fn of_file(rules: TokenRules, path: impl Into<PathBuf>) -> Result<TokenChecker, String> {
         let source = Source::File { path: path.into(), seen: Mutex::new(None) };
         let checker = TokenChecker { rules, keys: RwLock::default(), source };
@@ -46,16 +46,16 @@ impl TokenChecker {
         Ok(checker)
     }
 
-    /// With the keys that somebody else fetches. Until they are there no token is taken.
+    /// Creates a validator whose keys another task fetches. It rejects all tokens until the first keys arrive.
     pub fn of_endpoint(rules: TokenRules, keeper: KeyKeeper, wake: impl Fn() + Send + Sync + 'static) -> TokenChecker {
         let source = Source::Endpoint { keeper: Mutex::new(keeper), wake: Box::new(wake) };
         TokenChecker { rules, keys: RwLock::default(), source }
     }
 
-    /// Judges a token.
+    /// Validates a token.
     ///
     /// # Errors
-    /// Why it is refused. The text is for the log; who showed the token is told `{"status":"invalid_token"}`.
+    /// The reason for the rejection, which is for the log. The client only receives `{"status":"invalid_token"}`.
     pub fn check(&self, token: &str, now: TimestampMs) -> Result<Bearer, Refusal> {
         self.look_at_file()?;
         let keys = Arc::clone(&self.keys.read());
@@ -68,7 +68,8 @@ impl TokenChecker {
         judged
     }
 
-    /// How long the fetching may rest, in milliseconds; zero when it is due. `None` where nothing is to be fetched.
+    /// Returns the milliseconds until the next fetch, or zero if it is due. Returns `None` if the keys come from a
+    /// file.
     pub fn wait(&self) -> Option<i64> {
         match &self.source {
             Source::File { .. } => None,
@@ -76,10 +77,10 @@ impl TokenChecker {
         }
     }
 
-    /// Takes what the endpoint answered, or that it did not. The keys that are there stay until others come.
+    /// Records the result of a fetch. The current keys stay in use until new ones arrive.
     ///
     /// # Errors
-    /// Why there are no new keys.
+    /// The reason why there are no new keys.
     pub fn fetched(&self, answer: Result<Vec<u8>, String>) -> Result<(), String> {
         let keys = answer.and_then(|json| KeySet::parse(&json));
         if let Source::Endpoint { keeper, .. } = &self.source {

@@ -1,4 +1,4 @@
-//! JSON as tokens have it: objects that name each member once, in base64 with the alphabet of URLs.
+//! The encoding of tokens: JSON objects without duplicate members, in base64url.
 
 use std::fmt;
 
@@ -10,24 +10,24 @@ use logbus_model::{base64_decode, base64_encode};
 /// The members of an object.
 pub type Object = Map<String, Value>;
 
-/// Reads an object. One that names a member twice is refused: two readers could take it for two different things.
+/// Parses a JSON object. Duplicate members are rejected, because two parsers could interpret them differently.
 ///
 /// # Errors
-/// What is wrong with it, in words, without its text.
+/// A description of the error that does not include the input.
 pub fn object(bytes: &[u8]) -> Result<Object, String> {
     match serde_json::from_slice(bytes) {
         Ok(Once(Value::Object(members))) => Ok(members),
         Ok(_) => Err("a JSON object is expected at the root".into()),
-        Err(error) => Err(format!("it is no JSON: {error}")),
+        Err(error) => Err(format!("invalid JSON: {error}")),
     }
 }
 
-/// Without padding.
+/// Encodes bytes as base64url without padding.
 pub fn base64_url(bytes: &[u8]) -> String {
     base64_encode(bytes).trim_end_matches('=').replace('+', "-").replace('/', "_")
 }
 
-/// `None` for what is none.
+/// Decodes base64url. Returns `None` for invalid input.
 pub fn from_base64_url(text: &str) -> Option<Vec<u8>> {
     if text.contains(['+', '/']) {
         return None;
@@ -88,7 +88,7 @@ impl<'de> Visitor<'de> for OnceVisitor {
         let mut members = Object::new();
         while let Some((name, Once(value))) = input.next_entry::<String, Once>()? {
             if members.insert(name, value).is_some() {
-                return Err(A::Error::custom("a member is named twice"));
+                return Err(A::Error::custom("duplicate member name"));
             }
         }
         Ok(Once(Value::Object(members)))
@@ -100,11 +100,11 @@ mod tests {
     use super::*;
 
     #[test]
-    fn members_that_are_named_twice_are_refused_at_any_depth() {
+    fn rejects_duplicate_members_at_any_depth() {
         let read = object(br#"{"a":[1,-2,1.5,"x",null,true],"b":{"a":1}}"#).unwrap();
         assert_eq!(Value::Object(read).to_string(), r#"{"a":[1,-2,1.5,"x",null,true],"b":{"a":1}}"#);
         for text in [r#"{"a":1,"a":1}"#, r#"{"a":[{"b":1,"b":2}]}"#] {
-            assert!(object(text.as_bytes()).unwrap_err().contains("a member is named twice"), "{text}");
+            assert!(object(text.as_bytes()).unwrap_err().contains("duplicate member name"), "{text}");
         }
         assert!(object(b"[]").is_err() && object(b"").is_err() && object(b"{} {}").is_err());
         let deep = "[".repeat(100_000);
@@ -112,7 +112,7 @@ mod tests {
     }
 
     #[test]
-    fn base64_of_urls_has_its_own_alphabet_and_no_padding() {
+    fn base64url_has_its_own_alphabet_and_no_padding() {
         assert_eq!(base64_url(&[0xfb, 0xff, 0xbf, 0]), "-_-_AA");
         assert_eq!(from_base64_url("-_-_AA"), Some(vec![0xfb, 0xff, 0xbf, 0]));
         assert_eq!(from_base64_url("+/+/"), None);

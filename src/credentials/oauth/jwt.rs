@@ -2,41 +2,41 @@
 
 use super::json::{Object, from_base64_url, object};
 
-/// A token, taken apart and not yet believed.
+/// A token that is parsed but not yet verified.
 #[derive(Clone, Debug)]
 pub struct Jwt<'a> {
-    /// How it is signed, and with which key.
+    /// The header, with the algorithm and the key id.
     pub header: Object,
-    /// What it says.
+    /// The claims.
     pub claims: Object,
-    /// What is signed: header and claims as they came.
+    /// The signing input: the encoded header and claims as received.
     pub signed: &'a str,
-    /// By which signature.
+    /// The signature.
     pub signature: Vec<u8>,
 }
 
-/// What is wrong with a token before anything in it counts. Nothing of the token is repeated.
+/// A token parsing error. It never includes any part of the token.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Unreadable {
-    /// It is no token.
+    /// The token does not have three sections.
     #[error("Malformed JWT provided; expected three sections (header, payload, and signature)")]
     Parts,
-    /// Its header.
-    #[error("its header cannot be read: {0}")]
+    /// The header is malformed.
+    #[error("the token header is malformed: {0}")]
     Header(String),
-    /// Its claims.
-    #[error("its payload cannot be read: {0}")]
+    /// The payload is malformed.
+    #[error("the token payload is malformed: {0}")]
     Claims(String),
-    /// Its signature.
-    #[error("its signature is not encoded in base64url")]
+    /// The signature is malformed.
+    #[error("the token signature is not encoded in base64url")]
     Signature,
 }
 
 impl<'a> Jwt<'a> {
-    /// Takes a token apart.
+    /// Parses a token.
     ///
     /// # Errors
-    /// What is wrong with it.
+    /// [`JwtParseError`] if the token is malformed.
     pub fn parse(token: &'a str) -> Result<Jwt<'a>, Unreadable> {
         let [header, claims, signature] = sections(token)?;
         let part = |text: &str| object(&from_base64_url(text).ok_or("it is not encoded in base64url")?);
@@ -49,7 +49,7 @@ impl<'a> Jwt<'a> {
     }
 }
 
-/// The three parts; none may be empty, so that a token without a signature is none.
+/// Splits a token into its three sections. None may be empty, so an unsigned token is rejected.
 fn sections(token: &str) -> Result<[&str; 3], Unreadable> {
     let parts: Vec<&str> = token.trim().splitn(4, '.').collect();
     match <[&str; 3]>::try_from(parts) {
@@ -63,7 +63,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_token_has_three_parts_and_each_is_readable() {
+    fn a_token_needs_three_well_formed_sections() {
         let jwt = Jwt::parse(" eyJhbGciOiJub25lIn0.eyJzdWIiOiJhIn0.AA\n").unwrap();
         assert_eq!((jwt.header["alg"].as_str(), jwt.claims["sub"].as_str()), (Some("none"), Some("a")));
         assert_eq!((jwt.signed, jwt.signature.as_slice()), ("eyJhbGciOiJub25lIn0.eyJzdWIiOiJhIn0", &[0][..]));
@@ -72,10 +72,10 @@ mod tests {
             ("a.b", "Malformed JWT provided"),
             ("a.b.", "Malformed JWT provided"),
             ("a.b.c.d", "Malformed JWT provided"),
-            ("a.b.c", "its header cannot be read: it is not encoded in base64url"),
-            ("e30.Z.c", "its payload cannot be read: it is not encoded in base64url"),
-            ("e30.MQ.AA", "its payload cannot be read: a JSON object is expected at the root"),
-            ("e30.e30.A", "its signature is not encoded in base64url"),
+            ("a.b.c", "the token header is malformed: it is not encoded in base64url"),
+            ("e30.Z.c", "the token payload is malformed: it is not encoded in base64url"),
+            ("e30.MQ.AA", "the token payload is malformed: a JSON object is expected at the root"),
+            ("e30.e30.A", "the token signature is not encoded in base64url"),
         ] {
             assert!(Jwt::parse(token).unwrap_err().to_string().starts_with(said), "{token}");
         }

@@ -1,26 +1,27 @@
-//! When the keys of an identity provider are fetched: Kafka's `RefreshingHttpsJwks`, as a machine without a clock.
+//! The refresh schedule for an identity provider's keys. This is Kafka's `RefreshingHttpsJwks` as a state machine that
+//! takes the time as an argument.
 
 use std::collections::VecDeque;
 
 use super::keys::KeySet;
 use super::retries::Retries;
 
-/// How many missing keys are remembered.
+/// Maximum number of missing key ids that are remembered.
 const REMEMBERED: usize = 16;
-/// For how long one is not asked for again, in milliseconds.
+/// Time for which a missing key id triggers no further refresh, in milliseconds.
 const ASKED_FOR: i64 = 60_000;
-/// The longest id of a key that is asked for.
+/// Maximum length of a key id that triggers a refresh.
 const LONGEST_ID: usize = 1000;
-/// The least time between two fetches: whoever makes up ids of keys cannot have the provider asked faster.
+/// Minimum time between two fetches, so that a client cannot flood the provider by inventing key ids.
 const LEAST: i64 = 1000;
 
-/// Decides when to fetch. All times are in milliseconds.
+/// The schedule for fetching keys. All times are in milliseconds.
 #[derive(Clone, Debug)]
 pub struct KeyKeeper {
     refresh: i64,
     backoff: i64,
     backoff_max: i64,
-    /// When the next fetch is due.
+    /// The time at which the next fetch is due.
     next: i64,
     last: i64,
     retries: Option<Retries>,
@@ -28,17 +29,17 @@ pub struct KeyKeeper {
 }
 
 impl KeyKeeper {
-    /// Takes the `sasl.oauthbearer.jwks.endpoint.*` settings; `get` gives them by name. The first fetch is due at once.
+    /// Reads the `sasl.oauthbearer.jwks.endpoint.*` configs through `get`. The first fetch is due immediately.
     ///
     /// # Errors
-    /// Which setting cannot be.
+    /// A message that names the invalid config.
     pub fn from_settings(get: impl Fn(&str) -> Option<String>) -> Result<KeyKeeper, String> {
         let number = |name: &str, default: i64| match get(name)
             .map(|text| text.trim().to_owned())
             .filter(|text| !text.is_empty())
         {
             None => Ok(default),
-            Some(text) => text.parse::<i64>().map_err(|_| format!("{name}={text} is not a number that fits")),
+            Some(text) => text.parse::<i64>().map_err(|_| format!("{name}={text} is not a number or is out of range")),
         };
         let refresh = number("sasl.oauthbearer.jwks.endpoint.refresh.ms", 3_600_000)?;
         if refresh <= 0 {
@@ -56,12 +57,12 @@ impl KeyKeeper {
         Ok(KeyKeeper { refresh, backoff, backoff_max, next: i64::MIN, last: i64::MIN, retries: None, asked })
     }
 
-    /// How long to wait until the next fetch.
+    /// Returns the time until the next fetch.
     pub fn wait(&self, now: i64) -> i64 {
         self.next.saturating_sub(now).max(0)
     }
 
-    /// A token was signed with a key that is not there. True when the keys are to be fetched before their time.
+    /// Records that a token was signed with an unknown key. Returns `true` if this moves the next fetch forward.
     pub fn missing(&mut self, id: &str, now: i64) -> bool {
         if id.len() > LONGEST_ID {
             return false;
@@ -84,13 +85,14 @@ impl KeyKeeper {
         true
     }
 
-    /// The keys came.
+    /// Records a successful fetch.
     pub fn fetched(&mut self, keys: &KeySet, now: i64) {
         self.asked.retain(|(id, _)| keys.ids().all(|own| own != id));
         (self.retries, self.last, self.next) = (None, now, now.saturating_add(self.refresh));
     }
 
-    /// They did not: again after a pause that doubles, and after the last try when their time comes.
+    /// Records a failed fetch. It is retried with exponential backoff, and after the last retry at the regular
+    /// interval.
     pub fn failed(&mut self, now: i64) {
         let retries = self.retries.get_or_insert_with(|| Retries::new(self.backoff, self.backoff_max, now));
         self.last = now;
@@ -124,7 +126,7 @@ mod tests {
     }
 
     #[test]
-    fn a_missing_key_is_asked_for_at_once_and_then_not_for_a_minute() {
+    fn a_missing_key_triggers_one_refresh_per_minute() {
         let mut keeper = keeper();
         keeper.fetched(&keys("a"), 0);
         assert!(keeper.missing("b", 5000));
@@ -133,13 +135,13 @@ mod tests {
         assert!(!keeper.missing("b", 64_999));
         assert_eq!(keeper.wait(64_999), 3_600_000 - 59_998);
         assert!(keeper.missing("b", 65_000));
-        // One that came may go missing again.
+        // A key that was found can go missing again.
         keeper.fetched(&keys("a b"), 65_001);
         assert!(keeper.missing("b", 70_000));
     }
 
     #[test]
-    fn made_up_keys_have_the_provider_asked_once_a_second_and_take_no_memory() {
+    fn invented_key_ids_cause_one_fetch_per_second_and_use_bounded_memory() {
         let mut keeper = keeper();
         keeper.fetched(&keys("a"), 0);
         let mut fetches = 0;
@@ -155,7 +157,7 @@ mod tests {
     }
 
     #[test]
-    fn a_fetch_that_failed_is_tried_again_for_ten_seconds_and_then_in_its_time() {
+    fn retries_a_failed_fetch_for_ten_seconds_then_at_the_refresh_interval() {
         let mut keeper = keeper();
         let (mut now, mut tries) = (0, 0);
         while now < 10_000 {
@@ -170,7 +172,7 @@ mod tests {
     }
 
     #[test]
-    fn settings_that_cannot_be_are_named() {
+    fn reports_invalid_configs() {
         let with = |name: &'static str, value: &'static str| {
             KeyKeeper::from_settings(|asked| (asked == name).then(|| value.to_owned())).unwrap_err()
         };

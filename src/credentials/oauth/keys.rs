@@ -1,4 +1,4 @@
-//! The public keys of an identity provider, as it publishes them (RFC 7517), and which of them a token means.
+//! An identity provider's published keys (JWKS, RFC 7517), and the selection of the key for a token.
 
 use ring::digest;
 use serde_json::Value;
@@ -14,7 +14,7 @@ pub struct KeySet {
     keys: Vec<Key>,
 }
 
-/// A key with what narrows its use.
+/// A key, with the restrictions on its use.
 #[derive(Clone)]
 pub(super) struct Key {
     id: Option<String>,
@@ -27,14 +27,14 @@ pub(super) struct Key {
     pub(super) material: Material,
 }
 
-/// What a signature is checked with.
+/// The key material for verifying signatures.
 #[derive(Clone)]
 pub(super) enum Material {
     /// Modulus and exponent, without leading zeros.
     Rsa { n: Vec<u8>, e: Vec<u8> },
-    /// A point of a curve, as SEC 1 or RFC 8032 write it.
+    /// A point on a curve, encoded as in SEC 1 or RFC 8032.
     Point { curve: &'static str, point: Vec<u8> },
-    /// A secret that both sides have.
+    /// A shared secret.
     Shared(Vec<u8>),
 }
 
@@ -45,10 +45,10 @@ impl std::fmt::Debug for KeySet {
 }
 
 impl KeySet {
-    /// Reads a set. Keys in it that cannot be used are passed over, as a provider may have some for other purposes.
+    /// Parses a key set. Unusable keys are skipped, because a provider may publish keys for other purposes.
     ///
     /// # Errors
-    /// What is wrong with the set, in words.
+    /// A message if the set is malformed.
     pub fn parse(json: &[u8]) -> Result<KeySet, String> {
         let set = object(json)?;
         let Some(list) = set.get("keys").and_then(Value::as_array) else {
@@ -57,12 +57,12 @@ impl KeySet {
         Ok(KeySet { keys: list.iter().filter_map(|key| Key::of(key.as_object()?)).collect() })
     }
 
-    /// The ids of the keys.
+    /// Returns the key ids.
     pub fn ids(&self) -> impl Iterator<Item = &str> {
         self.keys.iter().filter_map(|key| key.id.as_deref())
     }
 
-    /// The key that a header means: by id and thumbprint, and where that leaves several, by algorithm and curve.
+    /// Selects the key for a token header by id and thumbprint. If several match, narrows them by algorithm and curve.
     pub(super) fn select(&self, header: &Object, algorithm: &Algorithm) -> Option<&Key> {
         let text = |name: &str| header.get(name).and_then(Value::as_str);
         let (id, thumbs) = (text("kid"), [text("x5t"), text("x5t#S256")]);
@@ -157,13 +157,13 @@ mod tests {
     }
 
     #[test]
-    fn a_key_is_found_by_what_the_header_says() {
+    fn selects_the_key_by_the_token_header() {
         let rsa = |more: &str| format!(r#"{{"kty":"RSA","n":"AQAB","e":"AQAB",{more}}}"#);
         let two = format!("{},{}", rsa(r#""kid":"a""#), rsa(r#""kid":"b""#));
         assert_eq!(chosen(&two, r#"{"alg":"RS256","kid":"b"}"#).as_deref(), Some("b"));
         assert_eq!(chosen(&two, r#"{"alg":"RS256","kid":"c"}"#), None);
         assert_eq!(chosen(&two, r#"{"alg":"RS256"}"#).as_deref(), Some("a"));
-        // A key of another type is never taken, whatever its id.
+        // A key of another type is never selected, whatever its id.
         assert_eq!(chosen(&two, r#"{"alg":"HS256","kid":"a"}"#), None);
         let narrowed = format!("{},{}", rsa(r#""kid":"a","alg":"RS512""#), rsa(r#""kid":"b","alg":"RS256""#));
         assert_eq!(chosen(&narrowed, r#"{"alg":"RS256"}"#).as_deref(), Some("b"));
@@ -175,7 +175,7 @@ mod tests {
     }
 
     #[test]
-    fn a_set_is_read_past_keys_that_are_of_no_use() {
+    fn skips_unusable_keys() {
         let text = r#"{"keys":[7,{"kty":"new"},{"kty":"RSA"},{"kty":"EC","crv":"P-256","x":"AQ"},{"kty":"oct","k":"AQ","kid":"s"}]}"#;
         assert_eq!(KeySet::parse(text.as_bytes()).unwrap().ids().collect::<Vec<_>>(), ["s"]);
         assert!(KeySet::parse(b"{}").unwrap_err().contains("does not include the keys member"));

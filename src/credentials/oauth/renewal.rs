@@ -1,4 +1,4 @@
-//! When a client asks for its next token: Kafka's `ExpiringCredentialRefreshingLogin`.
+//! The timing of token refresh, as in Kafka's `ExpiringCredentialRefreshingLogin`.
 
 use logbus_model::TimestampMs;
 
@@ -7,13 +7,13 @@ use super::bearer::Bearer;
 /// The `sasl.login.refresh.*` settings.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub struct Renewal {
-    /// `window.factor`: the share of a token's life after which it is renewed.
+    /// `window.factor`: the fraction of a token's lifetime after which it is refreshed.
     pub factor: f64,
-    /// `window.jitter`: the most that chance adds to that share.
+    /// `window.jitter`: the maximum random addition to that fraction.
     pub jitter: f64,
-    /// `min.period.seconds`: the least time with a token.
+    /// `min.period.seconds`: the minimum time before a refresh.
     pub least_seconds: i64,
-    /// `buffer.seconds`: the time before a token's end that is kept free.
+    /// `buffer.seconds`: the minimum time between a refresh and the token's expiry.
     pub buffer_seconds: i64,
 }
 
@@ -24,13 +24,13 @@ impl Default for Renewal {
 }
 
 impl Renewal {
-    /// When a token that came now is to be renewed; `chance` lies between 0 and 1.
+    /// Returns when to refresh a token that was received at `now`. `random` is between 0 and 1.
     pub fn at(&self, token: &Bearer, now: TimestampMs, chance: f64) -> TimestampMs {
         let share = self.factor + self.jitter * chance;
         let part = |from: i64| from.saturating_add((token.expires.0.saturating_sub(from) as f64 * share) as i64);
         let (least, buffer) = (self.least_seconds * 1000, self.buffer_seconds * 1000);
         if now.0.saturating_add(least + buffer) > token.expires.0 {
-            // It is too short for both.
+            // The lifetime is too short for both the minimum period and the buffer.
             return TimestampMs(part(now.0).max(now.0));
         }
         let begun = token.issued.map_or(now.0, |issued| issued.0);
@@ -52,16 +52,16 @@ mod tests {
         };
         let at =
             |token: &Bearer, now: i64, chance| Renewal::default().at(token, TimestampMs(now * 1000), chance).0 / 1000;
-        // An hour: 80 to 85 % of it.
+        // A one-hour token is refreshed after 80 to 85% of its lifetime.
         assert_eq!(at(&token(Some(0), 3600), 0, 0.0), 2880);
         assert_eq!(at(&token(Some(0), 3600), 0, 1.0), 3060);
-        // The last five minutes are kept free, and the first is not disturbed.
+        // The five-minute buffer and the one-minute minimum period apply.
         assert_eq!(at(&token(Some(0), 1000), 0, 0.0), 700);
         assert_eq!(at(&token(Some(0), 3600), 3000, 0.0), 3060);
-        // Too short for that: by its share alone, from now on.
+        // If the lifetime is too short for those, only the factor applies, counted from now.
         assert_eq!(at(&token(Some(0), 100), 0, 0.0), 80);
         assert_eq!(at(&token(None, 100), 50, 0.0), 90);
-        // Over already.
+        // The token has already expired.
         assert_eq!(at(&token(None, 100), 200, 0.0), 200);
     }
 }

@@ -1,4 +1,4 @@
-//! What a token endpoint is asked (RFC 6749, 7521, 7523), and what it answers.
+//! Token endpoint requests (RFC 6749, 7521, 7523) and their responses.
 
 use std::fmt::Write as _;
 
@@ -17,8 +17,8 @@ pub struct Form {
     pub body: String,
 }
 
-/// Asks in the name of a client that has a secret. `encode` has id and secret encoded as RFC 6749 wants it, and some
-/// providers do not.
+/// Builds a client credentials request with a client secret. `encode` URL-encodes the id and secret, which RFC 6749
+/// requires but some providers do not support.
 pub fn by_secret(id: &str, secret: &str, scope: Option<&str>, encode: bool) -> Form {
     let part = |text: &str| if encode { encoded(text) } else { text.to_owned() };
     let pair = base64_encode(format!("{}:{}", part(id), part(secret)).as_bytes());
@@ -28,7 +28,7 @@ pub fn by_secret(id: &str, secret: &str, scope: Option<&str>, encode: bool) -> F
     }
 }
 
-/// Asks in the name of a client that signs an assertion instead of having a secret.
+/// Builds a client credentials request with a signed assertion instead of a secret.
 pub fn by_client_assertion(id: Option<&str>, assertion: &str, scope: Option<&str>) -> Form {
     let kind = "urn:ietf:params:oauth:client-assertion-type:jwt-bearer";
     let pairs = [
@@ -41,7 +41,7 @@ pub fn by_client_assertion(id: Option<&str>, assertion: &str, scope: Option<&str
     Form { authorization: None, body: form(&pairs) }
 }
 
-/// Gives an assertion for a token.
+/// Builds a JWT bearer request, which exchanges an assertion for a token.
 pub fn by_assertion(assertion: &str, scope: Option<&str>) -> Form {
     let grant = "urn:ietf:params:oauth:grant-type:jwt-bearer";
     let pairs = [("grant_type", Some(grant)), ("assertion", Some(assertion)), ("scope", scope)];
@@ -53,7 +53,7 @@ fn form(pairs: &[(&str, Option<&str>)]) -> String {
     given.collect::<Vec<_>>().join("&")
 }
 
-/// As `java.net.URLEncoder` has it.
+/// Encodes text as `java.net.URLEncoder` does.
 fn encoded(text: &str) -> String {
     let mut out = String::with_capacity(text.len());
     for byte in text.bytes() {
@@ -61,7 +61,7 @@ fn encoded(text: &str) -> String {
             b'a'..=b'z' | b'A'..=b'Z' | b'0'..=b'9' | b'.' | b'-' | b'*' | b'_' => out.push(char::from(byte)),
             b' ' => out.push('+'),
             other => {
-                // Writing into a text does not fail.
+                // Writing to a `String` cannot fail.
                 let _ = write!(out, "%{other:02X}");
             }
         }
@@ -69,14 +69,13 @@ fn encoded(text: &str) -> String {
     out
 }
 
-/// The token in the answer to a form.
+/// Extracts the token from a response body.
 ///
 /// # Errors
-/// In Kafka's words, when it has none. The answer is not repeated: it may hold other tokens.
+/// Kafka's message if there is no token. The body is not included, because it may contain other tokens.
 pub fn token_of(answer: &[u8]) -> Result<String, String> {
     let missing = "The token endpoint response did not contain a valid JWT";
-    let answer: Value =
-        serde_json::from_slice(answer).map_err(|error| format!("{missing}: it is no JSON ({error})"))?;
+    let answer: Value = serde_json::from_slice(answer).map_err(|error| format!("{missing}: invalid JSON ({error})"))?;
     let token = ["access_token", "id_token"]
         .into_iter()
         .find_map(|name| answer.get(name)?.as_str().map(str::trim).filter(|token| !token.is_empty()));
@@ -86,12 +85,12 @@ pub fn token_of(answer: &[u8]) -> Result<String, String> {
     })
 }
 
-/// Whether asking again cannot help after this status.
+/// Returns whether an HTTP status is not worth retrying.
 pub fn is_final(status: u16) -> bool {
     matches!(status, 400..=407 | 409..=415 | 501 | 505)
 }
 
-/// What an endpoint says is wrong, from the body of its answer.
+/// Extracts the error description from a response body.
 pub fn reason(answer: &[u8]) -> String {
     let Ok(Value::Object(answer)) = serde_json::from_slice(answer) else {
         return said(String::from_utf8_lossy(answer).trim());
@@ -109,7 +108,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_client_asks_with_its_secret() {
+    fn builds_a_request_with_a_client_secret() {
         let plain = by_secret("id", "a b:c", Some("read write"), false);
         assert_eq!(plain.authorization.as_deref(), Some("Basic aWQ6YSBiOmM="));
         assert_eq!(plain.body, "grant_type=client_credentials&scope=read+write");
@@ -119,7 +118,7 @@ mod tests {
     }
 
     #[test]
-    fn an_assertion_stands_for_a_secret_or_for_a_grant() {
+    fn an_assertion_can_replace_the_secret_or_be_the_grant() {
         assert_eq!(
             by_client_assertion(Some("id"), "a.b.c", None).body,
             "client_assertion_type=urn%3Aietf%3Aparams%3Aoauth%3Aclient-assertion-type%3Ajwt-bearer&client_assertion=a.b.c\
@@ -132,12 +131,12 @@ mod tests {
     }
 
     #[test]
-    fn an_answer_has_a_token_or_a_reason() {
+    fn parses_the_token_or_the_error_from_a_response() {
         assert_eq!(token_of(br#"{"access_token":" a.b.c ","id_token":"d"}"#).unwrap(), "a.b.c");
         assert_eq!(token_of(br#"{"access_token":"","id_token":"d"}"#).unwrap(), "d");
         let refused = token_of(br#"{"refresh_token":"secret"}"#).unwrap_err();
         assert!(refused.contains("[refresh_token]") && !refused.contains("secret"), "{refused}");
-        assert!(token_of(b"<html>").unwrap_err().contains("no JSON"));
+        assert!(token_of(b"<html>").unwrap_err().contains("invalid JSON"));
         assert_eq!(
             reason(br#"{"error":"invalid_client","error_description":"no such client"}"#),
             "invalid_client - no such client"

@@ -1,6 +1,6 @@
-//! Tries at an identity provider: pauses that double, until a time is over.
+//! Exponential backoff with a deadline, for requests to an identity provider.
 
-/// What Kafka's `Retry` does.
+/// The equivalent of Kafka's `Retry`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Retries {
     next: i64,
@@ -8,12 +8,12 @@ pub struct Retries {
 }
 
 impl Retries {
-    /// Begins now: the first pause, and the time for all tries together, in milliseconds.
+    /// Starts at `now`, with the initial backoff and the total time for all attempts, in milliseconds.
     pub fn new(backoff: i64, all: i64, now: i64) -> Retries {
         Retries { next: backoff, end: now.saturating_add(all) }
     }
 
-    /// How long to wait after a try that failed; `None` when it was the last.
+    /// Returns the delay after a failed attempt, or `None` if that was the last attempt.
     pub fn pause(&mut self, now: i64) -> Option<i64> {
         let wait = self.next.min(self.end.saturating_sub(now));
         self.next = self.next.saturating_mul(2);
@@ -26,7 +26,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn pauses_double_and_the_last_ends_with_the_time() {
+    fn delays_double_until_the_deadline() {
         let mut retries = Retries::new(100, 1000, 0);
         let mut now = 0;
         let mut pauses = Vec::new();

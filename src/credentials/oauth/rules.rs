@@ -1,4 +1,4 @@
-//! Which tokens a broker takes: Kafka's `BrokerJwtValidator`, with the checks of the library behind it.
+//! Token validation on the broker: Kafka's `BrokerJwtValidator`, including the checks of the JOSE library that it uses.
 
 use serde_json::Value;
 
@@ -10,7 +10,7 @@ use super::jwt::{Jwt, Unreadable};
 use super::keys::KeySet;
 use super::signature::Algorithm;
 
-/// What a token must say, and what it says it with.
+/// The expected claims of a token, and the names of its scope and subject claims.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct TokenRules {
     audiences: Vec<String>,
@@ -20,13 +20,13 @@ pub struct TokenRules {
     subject_claim: String,
 }
 
-/// Why a token is refused.
+/// The reason why a token was rejected.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{text}")]
 pub struct Refusal {
-    /// For the broker's log; who showed the token is told no more than `invalid_token`.
+    /// The message for the broker's log. The client only receives `invalid_token`.
     pub text: String,
-    /// The id of the key that the token is signed with, when the provider's keys have none of that id.
+    /// The id of the token's signing key, if the provider's key set has no such key.
     pub missing_key: Option<String>,
 }
 
@@ -36,7 +36,7 @@ impl From<String> for Refusal {
     }
 }
 
-/// Something from a token, for a message: short, and on one line.
+/// Makes untrusted text from a token safe for a message, by truncating it and keeping it on one line.
 pub(super) fn said(text: &str) -> String {
     const LONGEST: usize = 200;
     let end = text.floor_char_boundary(LONGEST);
@@ -45,10 +45,10 @@ pub(super) fn said(text: &str) -> String {
 }
 
 impl TokenRules {
-    /// Takes the `sasl.oauthbearer.*` settings of a listener; `get` gives them by name.
+    /// Reads a listener's `sasl.oauthbearer.*` configs through `get`.
     ///
     /// # Errors
-    /// In Kafka's words, when the settings would take tokens that were made for somebody else.
+    /// Kafka's message if the configs would accept tokens for any audience or from any issuer.
     pub fn from_settings(get: impl Fn(&str) -> Option<String>) -> Result<TokenRules, String> {
         let text = |name: &str| get(name).map(|text| text.trim().to_owned()).filter(|text| !text.is_empty());
         let is_allowed = |name: &str| text(name).is_some_and(|text| text.eq_ignore_ascii_case("true"));
@@ -66,7 +66,7 @@ impl TokenRules {
         let skew_seconds = match text(skew) {
             None => 30,
             Some(text) => {
-                i64::from(text.parse::<i32>().map_err(|_| format!("{skew}={text} is not a number that fits"))?)
+                i64::from(text.parse::<i32>().map_err(|_| format!("{skew}={text} is not a number or is out of range"))?)
             }
         };
         let claim = |name: &str, default: &str| text(name).unwrap_or_else(|| default.to_owned());
@@ -79,7 +79,7 @@ impl TokenRules {
         })
     }
 
-    /// Judges a token.
+    /// Validates a token.
     pub fn check(&self, token: &str, keys: &KeySet, now: TimestampMs) -> Result<Bearer, Refusal> {
         let jwt = Jwt::parse(token).map_err(|error| match error {
             Unreadable::Parts => error.to_string(),
@@ -129,7 +129,7 @@ impl TokenRules {
         }
     }
 
-    /// All that is wrong with the claims, each with the number that Kafka's log gives it.
+    /// Returns all claim violations, each with the error number that Kafka logs for it.
     fn faults(&self, claims: &Object, now: i64) -> Vec<String> {
         let malformed = |name: &str| format!("[18] The value of the '{name}' claim is not the expected type");
         let text = |name: &str| match claims.get(name) {
@@ -229,12 +229,12 @@ impl TokenRules {
     }
 }
 
-/// A token that is not even looked into.
+/// Formats the error for a token that was rejected before its claims were checked.
 fn failed(why: &str) -> String {
     format!("Could not validate the access token: JWT processing failed. Additional details: [[17] {why}]")
 }
 
-/// A header may ask to be refused by who does not know what it names (RFC 7515, 4.1.11).
+/// Rejects a header that marks an unknown parameter as critical (RFC 7515, 4.1.11).
 fn check_critical(header: &Object) -> Result<(), String> {
     match header.get("crit") {
         None | Some(Value::Null) => {}

@@ -1,18 +1,19 @@
-//! Algorithms of signatures (RFC 7518, 8037), by their names in a token's header.
+//! JWS signature algorithms (RFC 7518, 8037), by their names in a token's header.
 //!
-//! It names `keys` and `rules`, and they it: an algorithm fits some keys, and refuses in the words of the rules.
+//! This module, `keys` and `rules` depend on each other: an algorithm fits only some keys, and its errors use the
+//! formatting in `rules`.
 
 use ring::{hmac, signature as ring_signature};
 
 use super::keys::Material;
 
-/// One of them.
+/// A signature algorithm.
 pub(super) struct Algorithm {
-    /// As the header names it.
+    /// The name in the `alg` header.
     pub(super) name: &'static str,
     /// The `kty` of its keys.
     pub(super) kty: &'static str,
-    /// The curve that it is made for; empty for keys without any.
+    /// The required curve, or empty for keys without a curve.
     pub(super) curve: &'static str,
     check: Check,
 }
@@ -59,10 +60,10 @@ static ALGORITHMS: &[Algorithm] = &[
 ];
 
 impl Algorithm {
-    /// Finds one.
+    /// Looks up an algorithm by name.
     ///
     /// # Errors
-    /// In the words of the library that Kafka uses.
+    /// The message of the JOSE library that Kafka uses.
     pub(super) fn named(name: Option<&str>) -> Result<&'static Algorithm, String> {
         match name {
             None => Err("Signature algorithm header (alg) not set.".into()),
@@ -75,12 +76,12 @@ impl Algorithm {
         }
     }
 
-    /// Whether a key made a signature.
+    /// Returns whether the signature was made with this key.
     ///
     /// # Errors
-    /// When the key is not for this algorithm.
+    /// If the key cannot be used with this algorithm.
     pub(super) fn verify(&self, key: &Material, signed: &[u8], signature: &[u8]) -> Result<bool, String> {
-        let unfit = || format!("the key is not one for {}", self.name);
+        let unfit = || format!("the key cannot be used with {}", self.name);
         Ok(match (&self.check, key) {
             (Check::Rsa(parameters), Material::Rsa { n, e }) => {
                 let bits = n.len() * 8 - n.first().map_or(0, |first| first.leading_zeros() as usize);
@@ -99,7 +100,7 @@ impl Algorithm {
                 verify_p521(point, signed, signature).ok_or_else(unfit)?
             }
             (Check::Shared(hash), Material::Shared(secret)) => {
-                // Who can guess the key can make tokens.
+                // Anyone who can guess the key can forge tokens.
                 if secret.len() < hash.digest_algorithm().output_len() {
                     return Err(format!("the key is shorter than {} allows", self.name));
                 }
@@ -110,7 +111,7 @@ impl Algorithm {
     }
 }
 
-/// `ring` does not have this curve. `None` for a point that is not on it.
+/// Verifies a P-521 signature, which `ring` does not support. Returns `None` if the point is not on the curve.
 fn verify_p521(point: &[u8], signed: &[u8], signature: &[u8]) -> Option<bool> {
     use p521::ecdsa::signature::Verifier as _;
     let key = p521::ecdsa::VerifyingKey::from_sec1_bytes(point).ok()?;

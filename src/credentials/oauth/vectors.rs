@@ -1,4 +1,4 @@
-//! Signatures that standards publish: RFC 7515 (JWS), RFC 7520 (examples of it) and RFC 8037 (Ed25519).
+//! Test vectors from RFC 7515 (JWS), RFC 7520 (JOSE examples) and RFC 8037 (Ed25519).
 
 use serde_json::Value;
 
@@ -11,7 +11,7 @@ const FRODO: &str = "SXTigJlzIGEgZGFuZ2Vyb3VzIGJ1c2luZXNzLCBGcm9kbywgZ29pbmcgb3V
 const JOE_RSA: &str = r#"{"kty":"RSA","n":"ofgWCuLjybRlzo0tZWJjNiuSfb4p4fAkd_wWJcyQoTbji9k0l8W26mPddxHmfHQp-Vaw-4qPCJrcS2mJPMEzP1Pt0Bm4d4QlL-yRT-SFd2lZS-pCgNMsD1W_YpRPEwOWvG6b32690r2jZ47soMZo9wGzjb_7OMg0LOL-bSf63kpaSHSXndS5z5rexMdbBYUsLA9e-KXBdQOS-UTo7WTBEMa2R2CapHg665xsmtdVMTBQY4uDZlxvb3qCo5ZwKh9kG4LT6_I5IhlJH7aGhyxXFvUK-DWNmoudF8NAco9_h9iaGNj8q2ethFkMLs91kzk2PAcDTW9gb54h4FRWyuXpoQ","e":"AQAB"}"#;
 const FRODO_RSA: &str = r#"{"kty":"RSA","kid":"bilbo.baggins@hobbiton.example","use":"sig","n":"n4EPtAOCc9AlkeQHPzHStgAbgs7bTZLwUBZdR8_KuKPEHLd4rHVTeT-O-XV2jRojdNhxJWTDvNd7nqQ0VEiZQHz_AJmSCpMaJMRBSFKrKb2wqVwGU_NsYOYL-QtiWN2lbzcEe6XC0dApr5ydQLrHqkHHig3RBordaZ6Aj-oBHqFEHYpPe7Tpe-OfVfHd1E6cS6M1FZcD1NNLYD5lFHpPI9bTwJlsde3uhGqC0ZCuEHg8lhzwOHrtIQbS0FVbb9k3-tVTU4fg_3L_vniUFAKwuCLqKnS2BYwdq_mzSnbLY7h_qixoR7jig3__kRhuaxwUkRz5iaiQkqgc5gHdrNP5zw","e":"AQAB"}"#;
 
-/// What is signed, by which signature, and the key.
+/// Returns the name, signing input, signature and key of each vector.
 fn vectors() -> Vec<(&'static str, String, &'static str, &'static str)> {
     vec![
         (
@@ -60,7 +60,7 @@ fn vectors() -> Vec<(&'static str, String, &'static str, &'static str)> {
 }
 
 #[test]
-fn the_signatures_of_the_standards_hold_and_changed_ones_do_not() {
+fn verifies_the_rfc_signatures_and_rejects_modified_ones() {
     for (name, signed, signature, key) in vectors() {
         let header = object(&from_base64_url(signed.split('.').next().unwrap()).unwrap()).unwrap();
         let algorithm = Algorithm::named(header["alg"].as_str()).unwrap();
@@ -78,16 +78,16 @@ fn the_signatures_of_the_standards_hold_and_changed_ones_do_not() {
 }
 
 #[test]
-fn a_key_of_another_kind_does_not_fit() {
+fn rejects_keys_of_the_wrong_kind() {
     let keys: Vec<_> = vectors()
         .into_iter()
         .map(|(.., key)| KeySet::parse(format!("{{\"keys\":[{key}]}}").as_bytes()).unwrap())
         .collect();
     let header = object(br#"{"alg":"ES256"}"#).unwrap();
     let algorithm = Algorithm::named(header.get("alg").and_then(Value::as_str)).unwrap();
-    // A lone key is taken for its type alone; its curve is looked at before its signature.
+    // A single key is selected by type alone. Its curve is checked before the signature.
     let other_curve = keys[3].select(&header, algorithm).unwrap();
-    assert!(algorithm.verify(&other_curve.material, b"", b"").unwrap_err().contains("not one for ES256"));
+    assert!(algorithm.verify(&other_curve.material, b"", b"").unwrap_err().contains("cannot be used with ES256"));
     assert!(keys[1].select(&header, algorithm).is_none());
     let short = KeySet::parse(br#"{"keys":[{"kty":"RSA","n":"ofgWCg","e":"AQAB"},{"kty":"oct","k":"AQ"}]}"#).unwrap();
     for (name, said) in [("RS256", "2048 bits or larger"), ("HS256", "shorter than HS256 allows")] {

@@ -1,4 +1,4 @@
-//! The stores of `tests/fixtures/tls`, which keytool and openssl wrote.
+//! Tests with the stores in `tests/fixtures/tls`, which were written by keytool and openssl.
 
 use super::*;
 
@@ -56,7 +56,7 @@ fn key_stores_give_the_same_key_with_its_chain_in_every_format() {
 }
 
 #[test]
-fn wrong_passwords_and_wrong_files_are_told_apart() {
+fn distinguishes_wrong_passwords_from_wrong_files() {
     let said = |role: &str, pairs: &[(&str, &str)]| {
         let properties = properties(pairs);
         let error = if role == "trust" { trusted(&properties).err() } else { identity(&properties).err() };
@@ -72,11 +72,11 @@ fn wrong_passwords_and_wrong_files_are_told_apart() {
     assert!(said("key", &pairs).ends_with("the password is wrong"));
     assert!(said("trust", &[("ssl.truststore.location", "ca.pem")]).contains("ssl.truststore.type=PEM"));
     assert!(said("trust", &[("ssl.truststore.location", "nothing.jks")]).contains("no such file"));
-    assert!(said("trust", &[("ssl.truststore.location", "make.sh")]).ends_with("of another format"));
+    assert!(said("trust", &[("ssl.truststore.location", "make.sh")]).ends_with("in a different format"));
     let pairs = [("ssl.keystore.location", "trust.p12"), ("ssl.keystore.password", "changeit")];
-    assert!(said("key", &pairs).contains("holds no private key"));
+    assert!(said("key", &pairs).contains("contains no private key"));
     let pairs = [("ssl.truststore.location", "trust.p12"), ("ssl.truststore.type", "BCFKS")];
-    assert!(said("trust", &pairs).contains("is one of JKS, PKCS12, PEM"));
+    assert!(said("trust", &pairs).contains("use JKS, PKCS12 or PEM"));
 }
 
 #[test]
@@ -88,16 +88,16 @@ fn damaged_stores_never_panic() {
             _ => pkcs12::read(bytes, Some("changeit"), Keys::Read(None)).is_ok(),
         };
         for len in (0..bytes.len()).step_by(7) {
-            assert!(!read(&bytes[..len]), "{name} cut to {len}");
+            assert!(!read(&bytes[..len]), "{name} truncated to {len}");
         }
-        // Not every flip does harm to a store without a check sum; none may do more than be refused.
+        // Without a checksum, not every bit flip is detected. None may cause more than an error.
         for at in (0..bytes.len().min(400)).step_by(3) {
             let mut bytes = bytes.clone();
             bytes[at] ^= 0x80;
             if name == "client.jks" {
                 read(&bytes);
             } else {
-                // Lengths and counts only: a key derivation of its own for each flip would take minutes.
+                // Check only lengths and counts. A key derivation for each flip would take minutes.
                 let _ = crate::der::Der::new(&bytes).next();
             }
         }
@@ -105,7 +105,7 @@ fn damaged_stores_never_panic() {
 }
 
 #[test]
-fn certificates_say_what_they_are_for() {
+fn parses_certificate_names_and_expiry() {
     let text = std::fs::read_to_string(fixture("broker.pem")).unwrap();
     let store = from_pem(&text, Keys::Read(None)).unwrap();
     let own = crate::Certificate::parse(&store.identities[0].chain[0]).unwrap();

@@ -82,13 +82,13 @@ pub(super) fn not_for_handshakes(leaf: &X509<'_>) -> Rejection {
 
 pub(super) fn bad_handshake_signature(leaf: &X509<'_>) -> Rejection {
     other(unsupported_key(leaf).unwrap_or_else(|| {
-        format!("the handshake was not signed with the key of {}; check the peer's key store", name(leaf))
+        format!("the handshake was not signed with the key of {}; check the peer's keystore", name(leaf))
     }))
 }
 
 pub(super) fn unusable_private_key(leaf: &X509<'_>) -> String {
     unsupported_key(leaf)
-        .unwrap_or_else(|| format!("the private key for {} is damaged or not supported; {SUPPORTED_KEYS}", name(leaf)))
+        .unwrap_or_else(|| format!("the private key for {} is corrupt or not supported; {SUPPORTED_KEYS}", name(leaf)))
 }
 
 /// Describes the key of a certificate if signatures cannot be verified with it.
@@ -165,8 +165,8 @@ pub(super) fn explain(error: &webpki::Error, chain: &[X509<'_>], trusted: &[X509
         E::InvalidSignatureForPublicKey | E::UnsupportedSignatureAlgorithmForPublicKeyContext(_) => issuer_key()
             .unwrap_or_else(|| {
                 format!(
-                    "a signature in the chain of {own} does not match its issuer's key; if the CA was recreated under the \
-                     same name, update the trust store or reissue the certificate"
+                    "a signature in the chain of {own} does not match its issuer's key; if the CA was recreated \
+                     under the same name, update the truststore or reissue the certificate"
                 )
             }),
         E::UnsupportedSignatureAlgorithmContext(context) => issuer_key().unwrap_or_else(|| {
@@ -183,7 +183,8 @@ pub(super) fn explain(error: &webpki::Error, chain: &[X509<'_>], trusted: &[X509
             format!("the extended key usage of {name} lacks {purpose}; reissue it with {purpose}")
         }
         E::UnsupportedCriticalExtension => {
-            let (one, id) = chain.iter().find_map(|one| Some((one, one.unsupported_extension()?))).unwrap_or((leaf, &[]));
+            let (one, id) =
+                chain.iter().find_map(|one| Some((one, one.unsupported_extension()?))).unwrap_or((leaf, &[]));
             format!("{} has the unsupported critical extension {}; reissue it without that", name(one), dotted(id))
         }
         E::NameConstraintViolation => {
@@ -207,7 +208,7 @@ pub(super) fn explain(error: &webpki::Error, chain: &[X509<'_>], trusted: &[X509
 fn untrusted(leaf: &X509<'_>) -> Rejection {
     let issuer = Certificate::parse(leaf.der).map(|parsed| parsed.issuer).unwrap_or_default();
     let issuer = if leaf.issuer == leaf.subject { "itself".into() } else { visible_line(&issuer) };
-    let text = format!("{} (signed by {issuer}) is not signed by anybody who is trusted", name(leaf));
+    let text = format!("{} (signed by {issuer}) is not signed by a trusted CA", name(leaf));
     Rejection { kind: RejectionKind::Untrusted, text }
 }
 
@@ -217,8 +218,8 @@ pub fn describe_error(error: &rustls::Error) -> String {
     match error {
         E::InvalidCertificate(CertificateError::Other(OtherError(cause))) => cause.to_string(),
         E::InvalidCertificate(CertificateError::UnknownIssuer) => {
-            "no CA in the trust store issued the certificate; add its CA to ssl.truststore.location, and intermediate CAs \
-             to the peer's key store"
+            "no CA in the truststore issued the certificate; add its CA to ssl.truststore.location, and intermediate \
+             CAs to the peer's keystore"
                 .to_owned()
         }
         E::InvalidCertificate(CertificateError::ExpiredContext { not_after, .. }) => {

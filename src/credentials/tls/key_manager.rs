@@ -1,4 +1,4 @@
-//! Selects the key and certificate chain to present, from all entries of a key store.
+//! Selects the key and certificate chain to present, from all entries of a keystore.
 
 use std::sync::Arc;
 
@@ -16,7 +16,7 @@ use crate::identity::Identity;
 use crate::store::{self, StoreError};
 use logbus_model::Properties;
 
-/// The usable entries of a key store.
+/// The usable entries of a keystore.
 #[derive(Debug)]
 pub struct KeyManager {
     /// Never empty.
@@ -32,7 +32,7 @@ struct Entry {
     allows_role: bool,
 }
 
-/// What the peer sent about the certificates that it accepts.
+/// The peer's preferences for the certificate.
 #[derive(Default)]
 struct Wanted<'a> {
     schemes: Option<&'a [SignatureScheme]>,
@@ -41,7 +41,7 @@ struct Wanted<'a> {
 }
 
 impl KeyManager {
-    /// Loads the key store that the `ssl.keystore.*` settings name. Returns `None` if they name none.
+    /// Loads the keystore that the `ssl.keystore.*` configs name. Returns `None` if they name none.
     ///
     /// # Errors
     /// If the store cannot be read or has no usable key.
@@ -89,7 +89,7 @@ impl Entry {
         if let Some(public) = key.public_key() {
             let bits = only(public.as_ref(), tag::SEQUENCE).and_then(split_key_info).map(|(_, bits)| bits);
             if bits != leaf.public_key().map(|(_, bits)| bits) {
-                return Err("the private key is not that of the certificate; use the key that it was issued for".into());
+                return Err("the private key does not match the certificate; use the key that it was issued for".into());
             }
         }
         let chain = identity.chain.iter().filter_map(|der| X509::parse(der).ok());

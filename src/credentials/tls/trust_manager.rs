@@ -17,7 +17,7 @@ use super::{Role, algorithms};
 use crate::Certificate;
 use crate::store::StoreError;
 
-/// Validates certificate chains against a trust store.
+/// A validator for certificate chains, based on a truststore.
 #[derive(Debug)]
 pub struct TrustManager {
     trusted: Vec<Vec<u8>>,

@@ -79,7 +79,7 @@ pub(super) struct X509<'a> {
 /// A certificate as `webpki` gets to see it.
 pub(super) struct Translated {
     pub(super) der: Vec<u8>,
-    /// Its `TBSCertificate`, which nobody signed in this form.
+    /// The translated `TBSCertificate`. The signature does not cover these bytes.
     pub(super) signed: Vec<u8>,
 }
 

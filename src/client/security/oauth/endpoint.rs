@@ -1,4 +1,4 @@
-//! Tokens of an endpoint: one for the whole process, and the next one shortly before it ends.
+//! A token endpoint client. It caches one token for the whole process and refreshes it shortly before it expires.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -14,18 +14,18 @@ use super::grant::Grant;
 use super::http::Http;
 use super::settings::{Settings, TOKEN_URL, check_url};
 
-/// How many endpoints are remembered, in a process that logs in as many.
+/// Maximum number of cached endpoints, for a process that authenticates with many identities.
 const REMEMBERED: usize = 32;
 
-/// For how long a failure is an answer, and a renewal is not begun again.
+/// Time for which a failure is cached, and the minimum time between refresh attempts.
 const REST: Duration = Duration::from_secs(10);
 
-/// Clients that log in alike have one between them.
+/// The cached endpoints. Clients with the same authentication config share one.
 static ENDPOINTS: Mutex<Vec<Arc<Endpoint>>> = Mutex::new(Vec::new());
 
-/// An endpoint, and the token that it gave.
+/// A token endpoint and its cached token.
 pub struct Endpoint {
-    /// The settings that it was made of.
+    /// The config that the endpoint was created from.
     made_of: (Properties, LoginModule),
     http: Http,
     grant: Grant,
@@ -49,10 +49,10 @@ struct Failure {
 }
 
 impl Endpoint {
-    /// The endpoint of these settings, which may be there already.
+    /// Returns the cached endpoint for this config, or creates one.
     ///
     /// # Errors
-    /// [`ClientError`](crate::ClientError) for settings that cannot be used.
+    /// [`ClientError`](crate::ClientError) for an invalid config.
     pub fn of(properties: &Properties, module: &LoginModule, is_assertion: bool) -> Result<Arc<Endpoint>> {
         let mut own = Properties::default();
         let names = ["sasl.", "ssl.", "oauthbearer."];
@@ -98,11 +98,11 @@ impl Endpoint {
         })
     }
 
-    /// The token to log in with. Who comes while the first is fetched waits for that; later ones are fetched while the last
-    /// is still good, and nobody waits. `timeout` bounds the wait, including retries.
+    /// Returns a token to authenticate with. Callers wait for the first fetch. Later tokens are fetched in the
+    /// background while the current one is still valid. `timeout` bounds the wait, including retries.
     ///
     /// # Errors
-    /// Why there is none, in words.
+    /// A message if no token is available.
     pub async fn token(self: &Arc<Endpoint>, timeout: Duration) -> std::result::Result<String, String> {
         let started = Instant::now();
         let failed = |why: String| format!("cannot get a token from {}: {why}", self.http);
@@ -129,7 +129,7 @@ impl Endpoint {
         let fetched =
             tokio::time::timeout(timeout.saturating_sub(started.elapsed()), self.fetch(&mut first_error)).await;
         let fetched = fetched.unwrap_or_else(|_| Err(timed_out(first_error, timeout)));
-        // A timeout is remembered too, or each further connection of a command would wait for as long again.
+        // Cache timeouts too. Otherwise each further connection of a command would wait just as long.
         let fetched = fetched.map_err(|why| Failure { why: failed(why), until: Instant::now() + REST });
         let answer = fetched.as_ref().map(|token| token.text.clone()).map_err(|failure| failure.why.clone());
         *held = Some(fetched);
@@ -144,7 +144,7 @@ impl Endpoint {
             let (why, is_final) = match self.http.request(Some(&form)).await {
                 Ok(answer) if matches!(answer.status, 200 | 201) && !answer.body.is_empty() => break answer.body,
                 Ok(answer) => {
-                    let mut why = format!("it answered {}", answer.status);
+                    let mut why = format!("HTTP status {}", answer.status);
                     let reason = request::reason(&answer.body);
                     if !reason.is_empty() {
                         why.push_str(&format!(": {reason}"));
@@ -165,7 +165,7 @@ impl Endpoint {
         };
         let text = request::token_of(&answer)?;
         let bearer = Bearer::of_own_token(&text, &self.scope_claim, &self.subject_claim)
-            .map_err(|why| format!("its token cannot be used: {why}"))?;
+            .map_err(|why| format!("the returned token is invalid: {why}"))?;
         let renew = self.renewal.at(&bearer, TimestampMs::now(), chance());
         Ok(Token { text, renew, expires: bearer.expires })
     }
@@ -175,11 +175,11 @@ fn timed_out(first_error: Option<String>, timeout: Duration) -> String {
     let timeout = humantime::format_duration(timeout);
     match first_error {
         Some(error) => format!("{error} (retried for {timeout})"),
-        None => format!("no answer within {timeout}"),
+        None => format!("no response within {timeout}"),
     }
 }
 
-/// A number between 0 and 1, so that clients which began together do not renew together.
+/// Returns a random number between 0 and 1, so that clients that start together do not refresh together.
 fn chance() -> f64 {
     let mut byte = [0; 1];
     let random = ring::rand::SecureRandom::fill(&ring::rand::SystemRandom::new(), &mut byte);

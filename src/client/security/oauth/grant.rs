@@ -1,4 +1,5 @@
-//! By what a client is known at a token endpoint: its secret, or an assertion that it signs or was given.
+//! Client authentication at a token endpoint, with a client secret or with an assertion that is signed locally or read
+//! from a file.
 
 use crate::security::jaas::LoginModule;
 use crate::text_file::reason;
@@ -9,7 +10,7 @@ use logbus_model::TimestampMs;
 
 use super::settings::Settings;
 
-/// What a client asks with.
+/// The credentials and scope of a token request.
 pub struct Grant {
     by: By,
     scope: Option<String>,
@@ -18,23 +19,23 @@ pub struct Grant {
 enum By {
     /// Client credentials, with id and secret.
     Secret { id: String, secret: String, encode: bool },
-    /// Client credentials, with an assertion for the secret.
+    /// Client credentials, with an assertion instead of the secret.
     Client { id: Option<String>, assertion: Source },
     /// An assertion alone (RFC 7523, 2.1).
     Assertion(Source),
 }
 
 enum Source {
-    /// A file holds one.
+    /// An assertion that is read from a file.
     File(String),
-    /// One is signed for each request, with the key in a file. The template may add to it.
+    /// An assertion that is signed for each request with the key in a file. The template can add headers and claims.
     Key { file: String, passphrase: Option<String>, template: Option<String>, assertion: Box<Assertion> },
 }
 
 const FILE: &str = "sasl.oauthbearer.assertion.file";
 
 impl Grant {
-    /// Client credentials: by an assertion where there are settings for one, else by a secret.
+    /// Creates a client credentials grant. It uses an assertion if one is configured, and the secret otherwise.
     pub fn of_client(settings: Settings<'_>, module: &LoginModule) -> Result<Grant> {
         let either = |name: &str, option: &str| {
             let option = module.option(option).map(str::trim).filter(|text| !text.is_empty());
@@ -64,16 +65,16 @@ impl Grant {
         })
     }
 
-    /// `JwtBearerJwtRetriever`.
+    /// Creates a JWT bearer grant, as `JwtBearerJwtRetriever` does.
     pub fn of_assertion(settings: Settings<'_>) -> Result<Grant> {
         let scope = settings.get("sasl.oauthbearer.scope").map(str::to_owned);
         Ok(Grant { by: By::Assertion(Source::of(settings)?), scope })
     }
 
-    /// What to post now.
+    /// Builds the form for a token request.
     ///
     /// # Errors
-    /// When there is no assertion, in words.
+    /// A message if the assertion cannot be read or signed.
     pub fn form(&self, now: TimestampMs) -> std::result::Result<Form, String> {
         let scope = self.scope.as_deref();
         Ok(match &self.by {
@@ -91,7 +92,9 @@ impl Source {
         }
         let algorithm = settings.get("sasl.oauthbearer.assertion.algorithm").unwrap_or("RS256");
         let signing = Signing::named(algorithm).ok_or_else(|| {
-            ClientError::Config(format!("sasl.oauthbearer.assertion.algorithm={algorithm} is neither RS256 nor ES256"))
+            ClientError::Config(format!(
+                "invalid sasl.oauthbearer.assertion.algorithm={algorithm}: expected RS256 or ES256"
+            ))
         })?;
         let mut claims = Object::new();
         for name in ["aud", "iss", "sub"] {
@@ -123,7 +126,7 @@ impl Source {
         match self {
             Source::File(path) => {
                 let text = read(path)?;
-                Jwt::parse(&text).map_err(|error| format!("{path} holds no assertion: {error}"))?;
+                Jwt::parse(&text).map_err(|error| format!("{path} does not contain a valid assertion: {error}"))?;
                 Ok(text.trim().to_owned())
             }
             Source::Key { file, passphrase, template, assertion } => {
@@ -135,7 +138,7 @@ impl Source {
                         match parts.remove(name) {
                             None => {}
                             Some(serde_json::Value::Object(members)) => into.extend(members),
-                            Some(_) => return Err(wrong(format!("its {name} is no object"))),
+                            Some(_) => return Err(wrong(format!("{name} is not a JSON object"))),
                         }
                     }
                 }

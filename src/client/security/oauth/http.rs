@@ -19,7 +19,7 @@ use logbus_credentials::protocols;
 const MAX_RESPONSE_BYTES: usize = 1 << 20;
 const MAX_REDIRECTS: usize = 5;
 
-/// Settings that say whom to trust, and with which versions of TLS.
+/// The configs for trusted certificates and TLS versions.
 const TRUST: &[&str] = &[
     "ssl.truststore.location",
     "ssl.truststore.type",
@@ -28,7 +28,7 @@ const TRUST: &[&str] = &[
     "ssl.enabled.protocols",
 ];
 
-/// An endpoint, and how it is reached.
+/// An HTTP client for one endpoint.
 pub struct Http {
     url: Url,
     /// An `http` endpoint works without usable trust settings, until it redirects to `https`.
@@ -40,7 +40,7 @@ pub struct Http {
     client: OnceLock<std::result::Result<Client, String>>,
 }
 
-/// The address without what may be secret in it.
+/// Prints the URL without the parts that may be secret.
 impl std::fmt::Display for Http {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.write_str(&printable(&self.url))
@@ -55,7 +55,7 @@ pub struct Response {
     pub body: Vec<u8>,
 }
 
-/// Why there is no response.
+/// A request that got no response.
 pub struct HttpError {
     /// The cause.
     pub message: String,
@@ -68,20 +68,20 @@ fn permanent(message: String) -> HttpError {
 }
 
 impl Http {
-    /// Takes the endpoint that setting `name` gives, with the times of `sasl.login.*`.
+    /// Creates a client for `url`, the value of the config `name`, with the timeouts of `sasl.login.*`.
     ///
-    /// The options of the login module say whom to trust, as in Kafka; without any, it is whom the brokers' settings trust,
-    /// and whom the system does.
+    /// As in Kafka, the login module's `ssl.*` options select the trusted CAs. Without such options, the client trusts
+    /// both the truststore for brokers and the system's CAs.
     ///
     /// # Errors
-    /// [`ClientError::Security`] for an address or a store that cannot be used.
+    /// [`ClientError::Security`] for an invalid URL or an unusable truststore.
     pub fn new(
         name: &str,
         url: &str,
         get: &dyn Fn(&str) -> Option<String>,
         options: &BTreeMap<String, String>,
     ) -> Result<Http> {
-        let wrong = |why: &str| ClientError::Security(format!("{name}={url} is no address to ask: {why}"));
+        let wrong = |why: &str| ClientError::Security(format!("{name}={url} is not a valid URL: {why}"));
         let url = Url::parse(url).map_err(|error| wrong(&error.to_string()))?;
         let tls = match url.scheme() {
             "https" => Ok(trust(get, options)?),
@@ -93,7 +93,7 @@ impl Http {
             Some(text) => text
                 .parse()
                 .map(Duration::from_millis)
-                .map_err(|_| ClientError::Config(format!("{name}={text} is not a number that fits"))),
+                .map_err(|_| ClientError::Config(format!("{name}={text} is not a number or is out of range"))),
         };
         Ok(Http {
             url,
@@ -111,7 +111,7 @@ impl Http {
     /// If there is no complete response within `sasl.login.read.timeout.ms`, or a redirect is unsafe.
     pub async fn request(&self, form: Option<&Form>) -> std::result::Result<Response, HttpError> {
         tokio::time::timeout(self.read_timeout, Box::pin(self.follow(form))).await.unwrap_or_else(|_| {
-            let message = format!("no answer within {}", humantime::format_duration(self.read_timeout));
+            let message = format!("no response within {}", humantime::format_duration(self.read_timeout));
             Err(HttpError { message, is_permanent: false })
         })
     }
@@ -131,7 +131,7 @@ impl Http {
             // 303 points to the result of the request (RFC 9110, 15.4.4).
             form = form.filter(|_| status != 303);
         }
-        Err(permanent(format!("it redirects more than {MAX_REDIRECTS} times; configure the final URL")))
+        Err(permanent(format!("the server redirects more than {MAX_REDIRECTS} times; configure the final URL")))
     }
 
     async fn send(&self, url: &Url, form: Option<&Form>) -> std::result::Result<reqwest::Response, HttpError> {
@@ -190,11 +190,11 @@ impl Http {
         let tls = cause.downcast_ref::<rustls::Error>().map(|tls| TlsFailure::of(&std::io::Error::other(tls.clone())));
         let is_permanent = matches!(tls, Some(TlsFailure::Certificate(_) | TlsFailure::NotTls));
         let mut message = match tls {
-            Some(TlsFailure::NotTls) => "it does not speak TLS".to_owned(),
-            Some(TlsFailure::Refused(alert)) => format!("it refused: {alert}"),
+            Some(TlsFailure::NotTls) => "the server does not use TLS".to_owned(),
+            Some(TlsFailure::Refused(alert)) => format!("the server rejected the TLS handshake: {alert}"),
             Some(failure) => failure.to_string(),
             None if error.is_timeout() => {
-                format!("no connection within {}", humantime::format_duration(self.connect_timeout))
+                format!("connection timed out after {}", humantime::format_duration(self.connect_timeout))
             }
             None => {
                 let text = cause.to_string();
@@ -227,13 +227,17 @@ fn printable(url: &Url) -> String {
 
 /// Resolves a `Location` header, and refuses to leave TLS or to carry credentials to another origin.
 fn redirect_target(from: &Url, location: &str, has_credentials: bool) -> std::result::Result<Url, String> {
-    let to = from.join(location).map_err(|error| format!("it redirects to an invalid URL ({error})"))?;
+    let to = from.join(location).map_err(|error| format!("the server redirects to an invalid URL ({error})"))?;
     if to.scheme() != "https" && to.scheme() != from.scheme() {
-        return Err(format!("it redirects to {}, which is not followed because it is not https", printable(&to)));
+        return Err(format!(
+            "the server redirects to {}, which is not followed because it is not https",
+            printable(&to)
+        ));
     }
     if has_credentials && to.origin() != from.origin() {
         return Err(format!(
-            "it redirects to {}, and credentials are not sent to another origin; configure that URL if you trust it",
+            "the server redirects to {}, and credentials are not sent to another origin; configure that URL if you \
+             trust it",
             printable(&to)
         ));
     }
@@ -242,7 +246,7 @@ fn redirect_target(from: &Url, location: &str, has_credentials: bool) -> std::re
 
 fn trust(get: &dyn Fn(&str) -> Option<String>, options: &BTreeMap<String, String>) -> Result<rustls::ClientConfig> {
     let mut own = Properties::default();
-    // The provider's name is always checked: `https` says so.
+    // The provider's host name is always verified, as `https` requires.
     let of_module =
         options.iter().filter(|(name, _)| name.starts_with("ssl.") && *name != "ssl.endpoint.identification.algorithm");
     of_module.for_each(|(name, value)| own.set(name, value));

@@ -1,4 +1,4 @@
-//! The keys of an identity provider, fetched for a listener that takes its tokens.
+//! Fetches an identity provider's JWKS keys for a listener that accepts its tokens.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -14,7 +14,7 @@ use super::settings::check_url;
 
 const KEYS_URL: &str = "sasl.oauthbearer.jwks.endpoint.url";
 
-/// How often a start tries, and the longest pause between.
+/// Number of fetch attempts at startup. `MAX_BACKOFF` limits the delay between them.
 const TRIES: u32 = 4;
 const LONGEST_PAUSE: Duration = Duration::from_secs(1);
 
@@ -22,7 +22,7 @@ const REQUIRES_KEYS: &str = "The OAuth validator for the broker requires \"sasl.
     configured so that JWT signatures can be verified, but it was not set. Set \"sasl.oauthbearer.jwks.endpoint.url\" to the \
     OAuth/OIDC provider's JWKS endpoint URL for this listener.";
 
-/// Makes what judges the tokens of a listener, and keeps its keys fresh for as long as somebody holds it.
+/// Creates a listener's token validator, and refreshes its keys until it is dropped.
 pub async fn checker(
     get: impl Fn(&str) -> Option<String>,
     options: &BTreeMap<String, String>,
@@ -34,7 +34,7 @@ pub async fn checker(
     checker_at(url, &get, options, log).await
 }
 
-/// The same where the address is allowed.
+/// Like [`create_validator`], for a URL that is already known to be allowed.
 pub(super) async fn checker_at(
     url: String,
     get: &dyn Fn(&str) -> Option<String>,
@@ -48,16 +48,16 @@ pub(super) async fn checker_at(
     }
     let keeper = KeyKeeper::from_settings(get).map_err(ClientError::Config)?;
     let http = Http::new(KEYS_URL, &url, get, options)?;
-    // A wake that is not yet taken stands for all that come after it.
+    // A pending wakeup absorbs all later ones.
     let (wake, woken) = mpsc::channel(1);
     let checker = Arc::new(TokenChecker::of_endpoint(rules, keeper, move || {
         let _ = wake.try_send(());
     }));
-    // Without keys a listener would take nobody: the start says so, as Kafka's does.
+    // Without keys the listener would reject every client, so startup fails, as in Kafka.
     let mut tries = 1;
     while let Err(why) = fetch(&http, &checker).await {
         if tries == TRIES {
-            return Err(ClientError::Security(format!("cannot get the keys at {http}: {why}")));
+            return Err(ClientError::Security(format!("cannot fetch the JWKS keys from {http}: {why}")));
         }
         tries += 1;
         let pause = checker.wait().unwrap_or_default().unsigned_abs();
@@ -78,21 +78,21 @@ async fn keep(
         if wait > 0 {
             tokio::select! {
                 () = tokio::time::sleep(Duration::from_millis(wait.unsigned_abs())) => {}
-                // The last holder is gone when nobody can wake any more.
+                // The channel closes when the validator is dropped.
                 woken = woken.recv() => if woken.is_none() { return },
             }
             continue;
         }
         let Some(checker) = checker.upgrade() else { return };
-        // An outage has two lines: its begin and its end.
+        // Log an outage twice: when it starts and when it ends.
         match fetch(&http, &checker).await {
             Ok(()) if is_failing => {
                 is_failing = false;
-                log(&format!("the keys at {http} can be read again"));
+                log(&format!("the JWKS endpoint {http} is available again"));
             }
             Err(why) if !is_failing => {
                 is_failing = true;
-                log(&format!("cannot get the keys at {http}, those that are there stay in use: {why}"));
+                log(&format!("cannot fetch the JWKS keys from {http}, keeping the cached keys: {why}"));
             }
             _ => {}
         }
@@ -102,7 +102,7 @@ async fn keep(
 async fn fetch(http: &Http, checker: &TokenChecker) -> std::result::Result<(), String> {
     let answer = http.request(None).await.map_err(|error| error.message).and_then(|answer| match answer.status {
         200 => Ok(answer.body),
-        status => Err(format!("it answered {status}")),
+        status => Err(format!("HTTP status {status}")),
     });
     checker.fetched(answer)
 }

@@ -1,4 +1,4 @@
-//! The `sasl.oauthbearer.*` settings, and what they may name.
+//! The `sasl.oauthbearer.*` configs, and the allowlists for the URLs and files in them.
 
 use crate::security::sasl::java_property;
 use crate::{ClientError, Properties, Result};
@@ -9,30 +9,30 @@ pub const TOKEN_URL: &str = "sasl.oauthbearer.token.endpoint.url";
 const ALLOWED_URLS: &str = "org.apache.kafka.sasl.oauthbearer.allowed.urls";
 const ALLOWED_FILES: &str = "org.apache.kafka.sasl.oauthbearer.allowed.files";
 
-/// Reads settings; `oauthbearer.NAME` goes before `NAME`, as with every mechanism.
+/// A config reader. `oauthbearer.NAME` takes precedence over `NAME`, as for every mechanism.
 #[derive(Clone, Copy)]
 pub struct Settings<'a>(pub &'a Properties);
 
 impl<'a> Settings<'a> {
-    /// A setting that is not empty.
+    /// Returns a config value, unless it is empty.
     pub fn get(self, name: &str) -> Option<&'a str> {
         let own = self.0.get(&format!("oauthbearer.{name}"));
         own.or_else(|| self.0.get(name)).filter(|text| !text.is_empty())
     }
 
-    /// One that has to be there.
+    /// Returns a required config value.
     pub fn required(self, name: &str) -> Result<&'a str> {
         let missing = || ClientError::Security(format!("The OAuth configuration option {name} value is required"));
         self.get(name).ok_or_else(missing)
     }
 
-    /// A number with its default.
+    /// Parses a config value as a number, or returns the default.
     pub fn number<T: std::str::FromStr>(self, name: &str, default: T) -> Result<T> {
-        let wrong = |text: &str| ClientError::Config(format!("{name}={text} is not a number that fits"));
+        let wrong = |text: &str| ClientError::Config(format!("{name}={text} is not a number or is out of range"));
         self.get(name).map_or(Ok(default), |text| text.parse().map_err(|_| wrong(text)))
     }
 
-    /// A file that Kafka's clients may read for this.
+    /// Returns the path in a config, if Kafka's file allowlist permits it.
     pub fn file(self, name: &str) -> Result<&'a str> {
         let path = self.required(name)?;
         check_allowed("file", name, path, ALLOWED_FILES, java_property(ALLOWED_FILES).as_deref())?;
@@ -40,11 +40,11 @@ impl<'a> Settings<'a> {
     }
 }
 
-/// Refuses an address that Java's system property does not list. Kafka has this rule so that whoever may write settings
-/// cannot have secrets sent anywhere, and tokens taken from anybody.
+/// Rejects a URL that is not in the allowlist system property. Kafka has this rule so that a user who can write configs
+/// cannot send secrets to, or get tokens from, an arbitrary server.
 pub fn check_url(name: &str, url: &str) -> Result<()> {
     let allowed = java_property(ALLOWED_URLS);
-    // Nothing is sent to a file; it is refused only where there is a list without it.
+    // Nothing is sent to a file, so a file URL is rejected only if an allowlist exists and omits it.
     if allowed.is_none() && url.starts_with("file:") {
         return Ok(());
     }
@@ -66,7 +66,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_what_the_system_property_lists_is_allowed() {
+    fn allows_only_urls_in_the_system_property() {
         let check = |allowed| check_allowed("URL", "u", "https://a/t", ALLOWED_URLS, allowed);
         assert!(check(Some("https://b, https://a/t ")).is_ok());
         for allowed in [None, Some(""), Some("https://a"), Some("https://a/t/")] {
@@ -76,7 +76,7 @@ mod tests {
     }
 
     #[test]
-    fn a_setting_of_the_mechanism_goes_before_the_general_one() {
+    fn mechanism_prefixed_configs_take_precedence() {
         let mut properties = Properties::default();
         properties.set("sasl.oauthbearer.scope", "all");
         properties.set("oauthbearer.sasl.oauthbearer.scope", "own");

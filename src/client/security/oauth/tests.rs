@@ -17,14 +17,14 @@ fn properties(pairs: &[(&str, &str)]) -> Properties {
     properties
 }
 
-/// A token that says `claims` and ends after so many seconds.
+/// Returns a token for the subject `name` that expires after `seconds`.
 fn token(name: &str, seconds: i64) -> String {
     let end = TimestampMs::now().0 / 1000 + seconds;
     let claims = format!(r#"{{"sub":"{name}","iat":{},"exp":{end}}}"#, end - seconds);
     format!("e30.{}.AA", base64_url(claims.as_bytes()))
 }
 
-/// Answers one request after the other, each on its own connection, and keeps what was asked.
+/// Starts a mock provider that sends these responses in order, one per connection, and records the requests.
 fn provider(answers: Vec<(u16, String)>) -> (u16, Arc<Mutex<Vec<String>>>) {
     let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
     let port = listener.local_addr().unwrap().port();
@@ -85,7 +85,7 @@ async fn an_unsecured_token_holds_the_claims_of_the_module() {
 }
 
 #[tokio::test]
-async fn a_token_is_fetched_once_for_all_who_ask() {
+async fn concurrent_callers_share_one_token_request() {
     let first = token("a", 3600);
     let (port, asked) = provider(vec![answer(&first), answer("e30.e30.AA")]);
     let endpoint = endpoint(port, &[]);
@@ -108,10 +108,10 @@ async fn a_token_is_fetched_once_for_all_who_ask() {
 }
 
 #[tokio::test]
-async fn the_next_token_is_fetched_before_the_last_one_ends() {
+async fn refreshes_a_token_before_it_expires() {
     let (old, new) = (token("a", 3600), token("b", 3600));
     let (port, asked) = provider(vec![answer(&old), answer(&new)]);
-    // A token that is renewed after no part of its life.
+    // Make the token due for refresh immediately.
     let at_once = [
         ("sasl.login.refresh.window.factor", "0"),
         ("sasl.login.refresh.window.jitter", "0"),
@@ -119,18 +119,18 @@ async fn the_next_token_is_fetched_before_the_last_one_ends() {
     ];
     let endpoint = endpoint(port, &at_once);
     assert_eq!(endpoint.token(Duration::MAX).await.unwrap(), old);
-    // Nobody waits for the next.
+    // The caller does not wait for the refresh.
     assert_eq!(endpoint.token(Duration::MAX).await.unwrap(), old);
     while endpoint.token(Duration::MAX).await.unwrap() == old {
         tokio::time::sleep(std::time::Duration::from_millis(10)).await;
     }
-    // The provider is gone: what is there stays in use.
+    // The provider is down, so the cached token stays in use.
     assert_eq!(endpoint.token(Duration::MAX).await.unwrap(), new);
     assert_eq!(asked.lock().len(), 2);
 }
 
 #[tokio::test]
-async fn what_may_pass_is_tried_again_and_what_cannot_is_not() {
+async fn retries_only_transient_errors() {
     let good = token("a", 3600);
     let (port, asked) = provider(vec![(503, "busy".into()), (500, String::new()), answer(&good)]);
     assert_eq!(endpoint(port, &[]).token(Duration::MAX).await.unwrap(), good);
@@ -141,17 +141,17 @@ async fn what_may_pass_is_tried_again_and_what_cannot_is_not() {
     let endpoint = endpoint(port, &[]);
     for _ in 0..2 {
         let why = endpoint.token(Duration::MAX).await.unwrap_err();
-        assert!(why.ends_with("/token: it answered 401: invalid_client - no such client"), "{why}");
+        assert!(why.ends_with("/token: HTTP status 401: invalid_client - no such client"), "{why}");
     }
-    // The answer is known for a while.
+    // The failure is cached.
     assert_eq!(asked.lock().len(), 1);
 }
 
 #[tokio::test]
-async fn what_is_no_token_is_refused_in_words() {
+async fn reports_invalid_responses_and_connection_errors() {
     for (answer, said) in [
-        ((200, "<html>".to_owned()), "did not contain a valid JWT: it is no JSON"),
-        (answer("opaque"), "its token cannot be used: Malformed JWT provided"),
+        ((200, "<html>".to_owned()), "did not contain a valid JWT: invalid JSON"),
+        (answer("opaque"), "the returned token is invalid: Malformed JWT provided"),
         (answer(&format!("e30.{}.AA", base64_url(br#"{"sub":"a"}"#))), "exp value must be non-null"),
         ((200, format!("{{\"x\":\"{}\"}}", "x".repeat(2 << 20))), "length limit exceeded"),
     ] {
@@ -162,7 +162,7 @@ async fn what_is_no_token_is_refused_in_words() {
     let silent = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
     let port = silent.local_addr().unwrap().port();
     let hasty = [("sasl.login.read.timeout.ms", "20"), ("sasl.login.retry.backoff.max.ms", "1")];
-    assert!(endpoint(port, &hasty).token(Duration::MAX).await.unwrap_err().ends_with("no answer within 20ms"));
+    assert!(endpoint(port, &hasty).token(Duration::MAX).await.unwrap_err().ends_with("no response within 20ms"));
     drop(silent);
     assert!(endpoint(port, &hasty).token(Duration::MAX).await.unwrap_err().ends_with("connection refused"));
 }
@@ -204,7 +204,7 @@ async fn the_callers_timeout_covers_retries_and_is_not_spent_twice() {
     let silent = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
     let waiting = endpoint(silent.local_addr().unwrap().port(), &patient);
     let error = waiting.token(Duration::from_millis(30)).await.unwrap_err();
-    assert!(error.ends_with("no answer within 30ms"), "{error}");
+    assert!(error.ends_with("no response within 30ms"), "{error}");
     assert_eq!(waiting.token(Duration::from_secs(3600)).await, Err(error));
 
     let (port, _) = provider(vec![(503, String::new())]);
@@ -213,7 +213,7 @@ async fn the_callers_timeout_covers_retries_and_is_not_spent_twice() {
 }
 
 #[test]
-fn what_settings_lack_is_named() {
+fn reports_missing_and_invalid_configs() {
     let handler = ("sasl.login.callback.handler.class", SECURED[0]);
     let said = |more: &[(&str, &str)], login: &str| {
         let mut pairs = vec![handler, ("sasl.mechanism", "OAUTHBEARER"), ("sasl.jaas.config", login)];
@@ -222,10 +222,12 @@ fn what_settings_lack_is_named() {
     };
     let bare = "O required;";
     assert!(said(&[], bare).contains("sasl.oauthbearer.token.endpoint.url value is required"));
-    // No test has the system property that would allow it.
+    // Tests do not set the system property that would allow this URL.
     assert!(said(&[(TOKEN_URL, "https://idp.example/token")], bare).contains("due to restrictions"));
-    assert!(said(&[(TOKEN_URL, "file:/t"), (RETRIEVER, "my.Retriever")], bare).contains("is a Java class"));
-    assert!(said(&[(TOKEN_URL, "file:/t"), (RETRIEVER, "JwtBearerJwtRetriever")], bare).contains("is no address for"));
+    assert!(said(&[(TOKEN_URL, "file:/t"), (RETRIEVER, "my.Retriever")], bare).contains("cannot load Java classes"));
+    assert!(
+        said(&[(TOKEN_URL, "file:/t"), (RETRIEVER, "JwtBearerJwtRetriever")], bare).contains("cannot be used with")
+    );
     assert!(said(&[(TOKEN_URL, "file:/t")], "O required extension_a1=x;").contains("Extension name a1 is invalid"));
     assert!(said(&[(TOKEN_URL, "file:/t")], "O required extension_auth=x;").contains("Extension name auth is invalid"));
 
@@ -235,11 +237,11 @@ fn what_settings_lack_is_named() {
     assert!(made("http://127.0.0.1/t", bare).contains("client.id is not set, and the login module has no clientId"));
     assert!(made("http://127.0.0.1/t", "O required clientId=a;").contains("has no clientSecret"));
     assert!(made("ftp://127.0.0.1/t", bare).contains("only http, https and file are supported"));
-    assert!(made("no address", bare).contains("is no address to ask"));
+    assert!(made("no address", bare).contains("is not a valid URL"));
 }
 
 #[tokio::test]
-async fn a_file_has_the_token_and_the_module_its_extensions() {
+async fn reads_the_token_from_a_file_and_extensions_from_the_module() {
     let file = tempfile::NamedTempFile::new().unwrap();
     std::fs::write(file.path(), "a.b.c\n").unwrap();
     let url = format!("file://{}", file.path().display());
@@ -250,7 +252,7 @@ async fn a_file_has_the_token_and_the_module_its_extensions() {
 }
 
 #[tokio::test]
-async fn a_listener_gets_the_providers_keys_and_those_that_it_lacks() {
+async fn a_listener_fetches_keys_at_startup_and_for_unknown_key_ids() {
     let set = |secret: &str, id: &str| {
         (200, format!(r#"{{"keys":[{{"kty":"oct","kid":"{id}","k":"{}"}}]}}"#, base64_url(secret.as_bytes())))
     };
@@ -272,7 +274,7 @@ async fn a_listener_gets_the_providers_keys_and_those_that_it_lacks() {
         format!("{text}.{}", base64_url(ring::hmac::sign(&key, text.as_bytes()).as_ref()))
     };
     assert_eq!(checker.check(&signed(old, "1"), TimestampMs::now()).unwrap().principal, "a");
-    // A new key: whoever shows it first is refused, and has the keys fetched.
+    // The first token with a new key is rejected and triggers a refresh.
     let later = async {
         while checker.check(&signed(new, "2"), TimestampMs::now()).is_err() {
             tokio::time::sleep(std::time::Duration::from_millis(10)).await;

@@ -1,21 +1,21 @@
-//! Tokens that nobody signs: `OAuthBearerUnsecuredLoginCallbackHandler`, for trials.
+//! Unsigned tokens for testing (`OAuthBearerUnsecuredLoginCallbackHandler`).
 
 use crate::security::jaas::LoginModule;
 use logbus_credentials::oauth::base64_url;
 
-/// A JSON web token with the algorithm `none`, as `OAuthBearerUnsecuredLoginCallbackHandler` makes it.
+/// Builds a JWT with the algorithm `none`, as `OAuthBearerUnsecuredLoginCallbackHandler` does.
 pub fn token(module: &LoginModule, now: i64) -> std::result::Result<String, String> {
     let principal = module.option("unsecuredLoginPrincipalClaimName").unwrap_or("sub");
     let lifetime: i64 = match module.option("unsecuredLoginLifetimeSeconds") {
         None => 3600,
-        Some(text) => text.parse().map_err(|_| format!("unsecuredLoginLifetimeSeconds={text} is no number"))?,
+        Some(text) => text.parse().map_err(|_| format!("unsecuredLoginLifetimeSeconds={text} is not a number"))?,
     };
     let mut claims = serde_json::Map::new();
     for (key, value) in &module.options {
         if let Some(name) = key.strip_prefix("unsecuredLoginStringClaim_") {
             claims.insert(name.to_owned(), value.as_str().into());
         } else if let Some(name) = key.strip_prefix("unsecuredLoginNumberClaim_") {
-            let number: f64 = value.parse().map_err(|_| format!("{key}={value} is no number"))?;
+            let number: f64 = value.parse().map_err(|_| format!("{key}={value} is not a number"))?;
             claims.insert(name.to_owned(), number.into());
         } else if let Some(name) = key.strip_prefix("unsecuredLoginListClaim_") {
             // The first character separates the elements.
@@ -25,7 +25,7 @@ pub fn token(module: &LoginModule, now: i64) -> std::result::Result<String, Stri
         }
     }
     if !claims.contains_key(principal) {
-        return Err(format!("sasl.jaas.config lacks unsecuredLoginStringClaim_{principal}"));
+        return Err(format!("sasl.jaas.config is missing the option unsecuredLoginStringClaim_{principal}"));
     }
     claims.insert("iat".to_owned(), (now as f64 / 1000.0).into());
     claims.insert("exp".to_owned(), (now as f64 / 1000.0 + lifetime as f64).into());

@@ -1,4 +1,4 @@
-//! Logins with keys of AWS: `AWS_MSK_IAM`, and the same signature as a bearer's token.
+//! Authentication with AWS credentials: `AWS_MSK_IAM`, and the same signature as an OAUTHBEARER token.
 
 use std::collections::BTreeMap;
 
@@ -9,31 +9,31 @@ use logbus_model::TimestampMs;
 
 use super::java_property;
 
-/// What Amazon's own library calls itself, with this client behind it.
+/// The user agent, sent where Amazon's library sends its own.
 const USER_AGENT: &str = concat!("logbus/", env!("CARGO_PKG_VERSION"));
 
-/// How long before its end a printed key is asked for anew, in milliseconds.
+/// How long before expiry the key from `credential_process` is refreshed, in milliseconds.
 const EARLY: i64 = 60_000;
 
-/// The options of a login module, and the key that a command printed for them.
+/// The options of a login module, and the cached key from `credential_process`.
 pub struct AwsLogin {
     options: BTreeMap<String, String>,
-    printed: tokio::sync::Mutex<Option<(AwsKey, TimestampMs)>>,
+    cached_key: tokio::sync::Mutex<Option<(AwsKey, TimestampMs)>>,
 }
 
 impl AwsLogin {
-    /// Of `IAMLoginModule`, or the module beside Amazon's token handler.
+    /// Takes the options of `IAMLoginModule`, or of the module that is used with Amazon's token handler.
     pub fn of(module: &LoginModule) -> AwsLogin {
-        AwsLogin { options: module.options.clone(), printed: tokio::sync::Mutex::default() }
+        AwsLogin { options: module.options.clone(), cached_key: tokio::sync::Mutex::default() }
     }
 
-    /// The message of `AWS_MSK_IAM` for the broker that is called `host`.
+    /// Builds the `AWS_MSK_IAM` message for the broker with this host name.
     pub async fn payload(&self, host: &str) -> Result<Vec<u8>, String> {
         let (key, region) = self.key_and_region(Some(host)).await?;
         Ok(payload(&key, &region, host, USER_AGENT, TimestampMs::now()))
     }
 
-    /// The token of `IAMOAuthBearerLoginCallbackHandler`.
+    /// Builds a token as `IAMOAuthBearerLoginCallbackHandler` does.
     pub async fn token(&self) -> Result<String, String> {
         let (key, region) = self.key_and_region(None).await?;
         Ok(bearer_token(&key, &region, USER_AGENT, TimestampMs::now()))
@@ -50,8 +50,8 @@ impl AwsLogin {
             (sources.find(option)?, region)
         };
         let region = region.ok_or_else(|| {
-            let host = host.map_or_else(String::new, |host| format!("{host} has no region in its name: "));
-            format!("{host}set AWS_REGION to that of the cluster")
+            let host = host.map_or_else(String::new, |host| format!("the host name {host} contains no region: "));
+            format!("{host}set AWS_REGION to the cluster's region")
         })?;
         match found {
             Found::Key(key) => Ok((key, region)),
@@ -59,9 +59,9 @@ impl AwsLogin {
         }
     }
 
-    /// The key that the `credential_process` of a profile prints, for as long as it holds.
+    /// Runs a profile's `credential_process`, and caches its key until shortly before it expires.
     async fn printed(&self, command: String) -> Result<AwsKey, String> {
-        let mut printed = self.printed.lock().await;
+        let mut printed = self.cached_key.lock().await;
         if let Some((key, end)) = &*printed
             && TimestampMs::now() + EARLY < *end
         {
@@ -72,7 +72,7 @@ impl AwsLogin {
             move || std::process::Command::new("sh").arg("-c").arg(command).stdin(std::process::Stdio::null()).output()
         };
         let output = tokio::task::spawn_blocking(run).await.map_err(|error| error.to_string())?;
-        let failed = |why: String| format!("credential_process={command} gave no AWS key: {why}");
+        let failed = |why: String| format!("credential_process={command} returned no AWS credentials: {why}");
         let output = output.map_err(|error| failed(error.to_string()))?;
         if !output.status.success() {
             let said = String::from_utf8_lossy(&output.stderr);

@@ -96,7 +96,7 @@ fn invalid_chains_are_rejected_on_both_sides_with_their_cause() {
         ("below-rsa1024", "CN=rsa1024-ca has a 1024-bit RSA key"),
         ("rsa1024", "O=rsa1024 has a 1024-bit RSA key"),
         ("ed448", "has an Ed448 key"),
-        ("v1-wrong-key", "the private key is not that of the certificate"),
+        ("v1-wrong-key", "the private key does not match the certificate"),
     ] {
         let file = format!("{name}.pem");
         assert_rejected(handshake(&file, GOOD, "TLSv1.3"), cause, &format!("server {name}"));
@@ -107,8 +107,8 @@ fn invalid_chains_are_rejected_on_both_sides_with_their_cause() {
 #[test]
 fn issuer_host_name_and_purpose_are_checked_for_the_role() {
     for (server, client, cause) in [
-        ("v1-untrusted.pem", GOOD, "(signed by CN=unknown-ca) is not signed by anybody who is trusted"),
-        (GOOD, "v1-untrusted.pem", "no CA in the trust store issued the certificate"),
+        ("v1-untrusted.pem", GOOD, "(signed by CN=unknown-ca) is not signed by a trusted CA"),
+        (GOOD, "v1-untrusted.pem", "no CA in the truststore issued the certificate"),
         ("v1-other-host.pem", GOOD, "is for kafka.example.org, not for localhost"),
         ("v1-constrained-other-host.pem", GOOD, "violates the name constraints"),
         ("client-only.pem", GOOD, "lacks serverAuth"),
@@ -122,7 +122,7 @@ fn issuer_host_name_and_purpose_are_checked_for_the_role() {
 #[test]
 fn no_byte_of_a_certificate_can_be_changed() {
     let trust = TrustManager::new(certificates("roots.pem").iter().map(|der| der.to_vec()).collect()).unwrap();
-    // These include the bytes that path validation does not get to see: version, CA flag and policies.
+    // This includes the bytes that path validation does not see: version, CA flag and policies.
     for (file, index) in [("v1-client.pem", 0), ("ca-true.pem", 0), ("policies.pem", 0), ("policies.pem", 1)] {
         let chain = certificates(file);
         let verify = |chain: &[CertificateDer<'_>]| trust.verify(&chain[0], &chain[1..], Role::Server, UnixTime::now());

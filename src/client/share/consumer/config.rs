@@ -1,10 +1,10 @@
-//! The settings of a share consumer.
+//! Share consumer configuration.
 
 use std::time::Duration;
 
 use crate::{ClientError, Properties, Result};
 
-/// How a share consumer reads.
+/// The configuration of a share consumer.
 #[derive(Clone, Debug)]
 pub struct ShareConfig {
     /// `group.id`.
@@ -17,19 +17,19 @@ pub struct ShareConfig {
     pub max_bytes: i32,
     /// `fetch.max.wait.ms`.
     pub max_wait: Duration,
-    /// `max.poll.records`: a leader hands out about so many at a time, whole batches of the log.
+    /// `max.poll.records`: the approximate number of records per fetch. The leader delivers whole batches.
     pub max_records: i32,
-    /// Whether what was read is accepted unless something else is said of it (`share.acknowledgement.mode`).
+    /// Whether records are accepted unless they are acknowledged otherwise (`share.acknowledgement.mode`).
     pub implicit: bool,
-    /// Whether never more than `max_records` are handed out (`share.acquire.mode=record_limit`).
+    /// Whether `max_records` is a hard limit (`share.acquire.mode=record_limit`).
     pub strict_limit: bool,
 }
 
 impl ShareConfig {
-    /// Takes what the properties say, with the Java share consumer's defaults.
+    /// Creates a config from client properties, with the Java share consumer's defaults.
     ///
     /// # Errors
-    /// [`ClientError::Config`] when there is no group, or for a value that is not of its type.
+    /// [`ClientError::Config`] if `group.id` is not set or a value is invalid.
     pub fn from_properties(properties: &Properties) -> Result<ShareConfig> {
         let properties = &crate::config::resolve_own(properties)?;
         let text = |key: &str| properties.get(key).filter(|text| !text.is_empty());
@@ -38,7 +38,7 @@ impl ShareConfig {
             None => Ok(true),
             Some(word) if word.eq_ignore_ascii_case(first) => Ok(true),
             Some(word) if word.eq_ignore_ascii_case(second) => Ok(false),
-            Some(word) => Err(ClientError::Config(format!("{key}={word} is neither {first} nor {second}"))),
+            Some(word) => Err(ClientError::Config(format!("invalid {key}={word}: expected {first} or {second}"))),
         };
         Ok(ShareConfig {
             group: group.to_owned(),

@@ -18,7 +18,7 @@ fn consumer(implicit: bool) -> ShareConsumer {
     consumer
 }
 
-/// Two records at 0 and 1, and a gap at 2.
+/// Returns a response with records at offsets 0 and 1, and a gap at 2.
 fn answer() -> ShareFetchResponse {
     let mut builder = BatchBuilder::new(BuilderOptions::default());
     for _ in 0..2 {
@@ -34,12 +34,12 @@ fn answer() -> ShareFetchResponse {
 }
 
 #[test]
-fn what_is_not_spoken_of_is_accepted_at_the_next_poll_and_gaps_are_named() {
+fn implicit_mode_accepts_remaining_records_and_acknowledges_gaps() {
     let mut consumer = consumer(true);
     consumer.take_answer((1, BTreeMap::new(), Ok(answer()))).unwrap();
     assert_eq!(consumer.take_ready().unwrap().len(), 1);
     assert!(consumer.acknowledge("t", 0, 1, Acknowledge::Reject));
-    assert!(!consumer.acknowledge("t", 0, 1, Acknowledge::Accept), "it was said already");
+    assert!(!consumer.acknowledge("t", 0, 1, Acknowledge::Accept), "the record is already acknowledged");
     consumer.accept_what_is_left();
     let verdicts = &consumer.sessions[&1].verdicts[&(T, 0)];
     let expected = [(0, Acknowledge::Accept), (1, Acknowledge::Reject), (2, Acknowledge::Gap)];
@@ -47,7 +47,7 @@ fn what_is_not_spoken_of_is_accepted_at_the_next_poll_and_gaps_are_named() {
 }
 
 #[test]
-fn nothing_is_accepted_by_itself_when_acknowledgements_are_explicit() {
+fn explicit_mode_accepts_nothing_automatically() {
     let mut consumer = consumer(false);
     consumer.take_answer((1, BTreeMap::new(), Ok(answer()))).unwrap();
     consumer.take_ready().unwrap();
@@ -56,7 +56,7 @@ fn nothing_is_accepted_by_itself_when_acknowledgements_are_explicit() {
 }
 
 #[test]
-fn a_lost_session_tells_of_every_verdict_that_nobody_heard() {
+fn a_lost_session_fails_its_acknowledgements() {
     let mut consumer = consumer(true);
     let told = BTreeMap::from([((T, 0), Verdicts::from([(4, Acknowledge::Accept)]))]);
     let lost = ShareFetchResponse { error_code: ErrorCode::ShareSessionNotFound.code(), ..Default::default() };
@@ -67,7 +67,7 @@ fn a_lost_session_tells_of_every_verdict_that_nobody_heard() {
 }
 
 #[tokio::test]
-async fn a_member_outlasts_a_coordinator_that_is_gone() {
+async fn a_member_survives_coordinator_loss() {
     let mut heartbeats = 0;
     let cluster = scripted::cluster(move |asked| {
         (asked.key == ApiKey::ShareGroupHeartbeat).then(|| heartbeats += 1)?;

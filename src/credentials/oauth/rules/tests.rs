@@ -36,7 +36,7 @@ fn refused(claims: &str) -> String {
 }
 
 #[test]
-fn a_good_token_gives_a_principal_until_it_ends() {
+fn a_valid_token_yields_its_principal_and_expiry() {
     let claims =
         r#"{"sub":"alice","aud":["other","events"],"iss":"https://idp","iat":999000,"exp":1003600,"scope":["a","b"]}"#;
     let bearer = strict().check(&signed(r#"{"alg":"HS256","kid":"k"}"#, claims), &keys(), NOW).unwrap();
@@ -45,7 +45,7 @@ fn a_good_token_gives_a_principal_until_it_ends() {
 }
 
 #[test]
-fn wrong_claims_are_named_all_at_once() {
+fn reports_all_invalid_claims_at_once() {
     let good = r#""sub":"a","aud":"kafka","iss":"https://idp""#;
     for (claims, said) in [
         (
@@ -80,7 +80,7 @@ fn wrong_claims_are_named_all_at_once() {
         let text = refused(&claims);
         assert!(text.contains(said), "{claims}: {text}");
     }
-    // The last second that is forgiven, on both sides.
+    // The last second within the clock skew, on both sides.
     let edge = format!("{{{good},\"iat\":1,\"nbf\":1000030,\"exp\":1000031}}");
     assert!(strict().check(&signed(r#"{"alg":"HS256"}"#, &edge), &keys(), NOW).is_ok());
     let edge = format!("{{{good},\"iat\":1,\"exp\":999971}}");
@@ -88,7 +88,7 @@ fn wrong_claims_are_named_all_at_once() {
 }
 
 #[test]
-fn a_token_is_believed_for_its_signature_alone() {
+fn rejects_tokens_without_a_valid_signature() {
     let claims = r#"{"sub":"a","aud":"kafka","iss":"https://idp","iat":1,"exp":2000000}"#;
     let said = |token: &str| strict().check(token, &keys(), NOW).unwrap_err();
     for (header, words) in [
@@ -99,7 +99,7 @@ fn a_token_is_believed_for_its_signature_alone() {
         (r#"{"alg":"HS256","crit":"exp"}"#, "crit header value not an array."),
         (r#"{"alg":"HS256","b64":false,"crit":["b64"]}"#, "not encoded"),
         (r#"{"alg":"HS256","cty":"JWT"}"#, "inside a token"),
-        // A public key is no secret: a token that takes it for one finds no key.
+        // The algorithm must match the key type, or a public key could be used as an HMAC secret.
         (r#"{"alg":"RS256","kid":"k"}"#, "Unable to find a suitable verification key"),
     ] {
         let text = said(&signed(header, claims)).text;
@@ -117,12 +117,12 @@ fn a_token_is_believed_for_its_signature_alone() {
 }
 
 #[test]
-fn a_token_with_a_letter_changed_cut_or_added_is_refused() {
+fn rejects_a_token_with_a_changed_removed_or_added_character() {
     let claims = r#"{"sub":"a","aud":"kafka","iss":"https://idp","iat":1,"exp":2000000}"#;
     let (rules, keys) = (strict(), keys());
     let good = signed(r#"{"alg":"HS256","kid":"k"}"#, claims);
     assert!(rules.check(&good, &keys, NOW).is_ok());
-    // The last letter has bits that stand for nothing.
+    // The last character has unused bits.
     for at in 0..good.len() - 1 {
         let (before, rest) = good.split_at(at);
         for other in ["A", "-", ".", "=", " ", "é", "\0", ""] {
@@ -136,7 +136,7 @@ fn a_token_with_a_letter_changed_cut_or_added_is_refused() {
 }
 
 #[test]
-fn settings_that_would_take_any_token_are_refused_unless_that_is_said() {
+fn requires_audience_and_issuer_unless_explicitly_unverified() {
     let issuer = ("sasl.oauthbearer.expected.issuer", "i");
     assert_eq!(rules(&[issuer]).unwrap_err(), REQUIRES_AUDIENCE);
     assert_eq!(rules(&[("sasl.oauthbearer.expected.audience", "a")]).unwrap_err(), REQUIRES_ISSUER);
@@ -160,9 +160,9 @@ fn settings_that_would_take_any_token_are_refused_unless_that_is_said() {
     );
 }
 
-/// What `Assertion` signs with a private key, a broker believes by the public one.
+/// A broker verifies with the public key what `Assertion` signs with the private key.
 #[test]
-fn an_assertion_is_a_token_that_its_public_key_confirms() {
+fn an_assertion_verifies_with_its_public_key() {
     let rsa = include_str!("../../../../tests/fixtures/tls/broker.pem");
     let (_, der) = crate::pem::blocks(rsa).unwrap().remove(0);
     let public = signature::RsaKeyPair::from_pkcs8(&der).unwrap();
@@ -194,7 +194,7 @@ fn an_assertion_is_a_token_that_its_public_key_confirms() {
         assert_eq!((jwt.header["typ"].as_str(), jwt.header["kid"].as_str()), (Some("JWT"), Some("any")));
         assert_eq!((jwt.claims["exp"].as_i64(), jwt.claims["nbf"].as_i64()), (Some(1_000_300), Some(999_940)));
         assert!(jwt.claims["jti"].as_str().is_some_and(|id| id.len() == 22));
-        // The id of the key is not in the set; without it in the header, the type and curve find the key.
+        // The key id is not in the set. Without it in the header, the key is found by type and curve.
         assert!(strict().check(&token, &keys, NOW).unwrap_err().text.contains("kid any"));
         let bare = Assertion { header: Default::default(), ..assertion }.sign(key, None, NOW).unwrap();
         assert_eq!(strict().check(&bare, &keys, NOW).unwrap().principal, "me");
@@ -210,10 +210,10 @@ fn an_assertion_is_a_token_that_its_public_key_confirms() {
     let encrypted = include_str!("../../../../tests/fixtures/tls/client.pem");
     for (key, passphrase, said) in [
         ("no key", None, "no private key in PEM"),
-        (ec.as_str(), None, "no RSA key"),
-        (encrypted, None, "no passphrase is given"),
+        (ec.as_str(), None, "not a usable RSA key"),
+        (encrypted, None, "no passphrase is set"),
         (encrypted, Some("wrong"), "the password is wrong"),
-        (encrypted, Some("keypass"), "no RSA key"),
+        (encrypted, Some("keypass"), "not a usable RSA key"),
     ] {
         let text = assertion.sign(key, passphrase, NOW).unwrap_err();
         assert!(text.contains(said), "{said}: {text}");
@@ -221,7 +221,7 @@ fn an_assertion_is_a_token_that_its_public_key_confirms() {
 }
 
 #[test]
-fn a_checker_asks_for_keys_that_it_lacks_and_never_waits() {
+fn requests_missing_keys_without_blocking() {
     let woken = std::sync::Arc::new(AtomicU32::new(0));
     let seen = std::sync::Arc::clone(&woken);
     let keeper = KeyKeeper::from_settings(|_| None).unwrap();
@@ -239,8 +239,8 @@ fn a_checker_asks_for_keys_that_it_lacks_and_never_waits() {
     let set = format!(r#"{{"keys":[{{"kty":"oct","kid":"k","k":"{}"}}]}}"#, base64_url(SECRET));
     checker.fetched(Ok(set.into_bytes())).unwrap();
     assert_eq!(checker.check(&token, NOW).unwrap().principal, "a");
-    // What cannot be had or read leaves the keys as they are.
-    assert_eq!(checker.fetched(Err("it is away".into())).unwrap_err(), "it is away");
+    // A failed fetch or an invalid response leaves the keys unchanged.
+    assert_eq!(checker.fetched(Err("connection refused".into())).unwrap_err(), "connection refused");
     assert!(checker.fetched(Ok(b"<html>".to_vec())).is_err());
     assert!(checker.check(&token, NOW).is_ok());
 }
