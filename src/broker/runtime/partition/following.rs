@@ -265,6 +265,8 @@ impl Partition {
         if at < high_watermark && at < before {
             warn!(partition = %self.name(), from = %before, to = %at, %high_watermark, "truncating to offset {at}, below the high watermark {high_watermark}, because the leader's log is \
                  shorter (unclean leader election)");
+        } else if at > before {
+            info!(partition = %self.name(), from = %before, to = %at, "truncating the whole log and starting at offset {at}");
         } else {
             info!(partition = %self.name(), from = %before, to = %at, "truncating to offset {at}, where the log diverges from the leader's");
         }
