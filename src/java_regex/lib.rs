@@ -7,6 +7,7 @@
 mod re2;
 mod syntax;
 
+use std::fmt;
 use std::ops::Range;
 use std::str::FromStr;
 
@@ -30,10 +31,16 @@ pub struct JavaRegex(fancy_regex::Regex);
 
 /// A syntax error, worded like the first line of Java's `PatternSyntaxException`.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("{what}{}", at.map(|at| format!(" near index {at}")).unwrap_or_default())]
 pub struct SyntaxError {
     what: String,
     at: Option<usize>,
+}
+
+impl fmt::Display for SyntaxError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.what)?;
+        self.at.map_or(Ok(()), |index| write!(f, " near index {index}"))
+    }
 }
 
 impl JavaRegex {

@@ -1,8 +1,8 @@
 //! Decides whether a follower that is behind may continue a compacted log, or must copy it again.
 //!
 //! A follower needs every tombstone and transaction marker that cancels a record it already has. Cleaners keep them for
-//! [`MAX_REPLICA_WAIT_MS`] while a replica is outside the ISR. `logbus-catch-up` records what a follower must know to tell
-//! whether that covers its log. See `docs/decisions/0011-tombstones-wait-for-replicas.md`.
+//! [`MAX_REPLICA_WAIT_MS`] while a replica is outside the ISR. `logbus-catch-up` records what a follower needs to
+//! determine whether that covers its log. See `docs/decisions/0011-tombstones-wait-for-replicas.md`.
 
 use std::path::Path;
 
