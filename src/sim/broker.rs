@@ -1,6 +1,8 @@
-//! A simulated broker: the real partition and replication machines over simulated logs, driven as the broker's runtime
-//! drives them. `lifecycle` keeps it known to the controller, `serve` answers clients and followers, `follow` fetches
-//! from leaders.
+//! A simulated broker: the real partition and replication state machines over simulated logs, driven the way the
+//! broker's runtime drives them.
+//!
+//! `lifecycle` communicates with the controller, `serve` handles requests from clients and followers, and `follow`
+//! fetches from leaders.
 
 mod follow;
 mod lifecycle;
@@ -22,21 +24,21 @@ use logbus_state::replication::AlterQueue;
 pub use replica::Replica;
 pub use serve::read_late;
 
-/// What a broker's process leaves behind when it ends.
+/// The broker state that survives a restart.
 #[derive(Debug)]
 pub struct BrokerDisk {
-    /// By partition.
+    /// Logs by partition.
     logs: Vec<SimLog>,
-    /// The checkpoint of high watermarks.
+    /// The high watermark checkpoint.
     high_watermarks: Vec<Offset>,
-    /// Its copy of the metadata log, as the image that it makes.
+    /// The local copy of the metadata log, kept as an image.
     loader: MetadataLoader,
-    /// The broker epoch that a stop in order wrote down.
+    /// The broker epoch recorded by a clean shutdown.
     clean_epoch: Option<i64>,
 }
 
 impl BrokerDisk {
-    /// An empty disk.
+    /// Creates an empty disk.
     pub fn new(partitions: usize) -> BrokerDisk {
         BrokerDisk {
             logs: vec![SimLog::default(); partitions],
@@ -46,40 +48,40 @@ impl BrokerDisk {
         }
     }
 
-    /// Loses a part of what was not synced. Gives the number of batches that are gone.
+    /// Drops some of the unsynced batches and returns how many were lost.
     pub fn lose_power(&mut self, rng: &mut Rng) -> usize {
         self.logs.iter_mut().map(|log| log.lose_power(rng)).sum()
     }
 
-    /// Batches in all logs.
+    /// Returns the number of batches in all logs.
     pub fn batches(&self) -> usize {
         self.logs.iter().map(|log| log.batches().len()).sum()
     }
 
-    /// Where the log of each partition begins and ends.
+    /// Returns the start and end offset of each partition's log.
     pub fn bounds(&self) -> impl Iterator<Item = (Offset, Offset)> {
         self.logs.iter().map(|log| (log.start(), log.end()))
     }
 
-    /// Forgets where empty logs ended.
+    /// Resets the offsets of empty logs, for an injected bug.
     pub fn forget_ends(&mut self) {
         self.logs.iter_mut().for_each(SimLog::forget_empty);
     }
 
-    /// Writes down what a stop in order does: what a broker would that is wrong about it.
+    /// Records a clean shutdown that did not happen, for an injected bug.
     pub const fn claim_clean(&mut self, epoch: i64) {
         self.clean_epoch = Some(epoch);
     }
 }
 
-/// A request that is under way.
+/// An in-flight request.
 #[derive(Clone, Copy, Debug)]
 struct Asked {
     id: u64,
     until: Micros,
 }
 
-/// A follower's fetch that waits for something to tell.
+/// A follower's fetch that is waiting for new data.
 #[derive(Debug)]
 struct HeldFetch {
     from: Addr,
@@ -89,7 +91,6 @@ struct HeldFetch {
     until: Micros,
 }
 
-/// One broker.
 pub struct Broker {
     me: Addr,
     place: usize,
@@ -97,7 +98,7 @@ pub struct Broker {
     topology: Topology,
     rules: IsrRules,
     incarnation: u64,
-    /// Its epoch; -1 until it is registered.
+    /// The broker epoch; -1 until the broker is registered.
     epoch: i64,
     previous_epoch: i64,
     stopping: bool,
@@ -106,14 +107,14 @@ pub struct Broker {
     restarts_when_unregistered: bool,
     loader: MetadataLoader,
     image: Arc<MetadataImage>,
-    /// Whether it has seen its own registration and opened its partitions.
+    /// Whether the broker has seen its own registration and opened its partitions.
     opened: bool,
     replicas: Vec<Replica>,
-    /// Fetches under way, by the place of the leader.
+    /// In-flight fetches, by leader index.
     fetching: Vec<Option<Asked>>,
     alter: AlterQueue,
     altering: Option<Asked>,
-    /// The controller that is believed to lead.
+    /// Index of the controller that is assumed to be active.
     controller: usize,
     registering: Option<Asked>,
     beating: Option<Asked>,
@@ -127,7 +128,7 @@ pub struct Broker {
 }
 
 impl Broker {
-    /// Starts a process on a disk.
+    /// Starts a broker on a disk.
     pub fn new(place: usize, topology: Topology, topic: TopicPlan, incarnation: u64, disk: BrokerDisk) -> Broker {
         let replicas = disk.logs.into_iter().enumerate().map(|(part, log)| Replica::new(part, log)).collect();
         Broker {
@@ -158,12 +159,12 @@ impl Broker {
             checkpoint_at: 0,
             checkpoint: disk.high_watermarks,
             held: Vec::new(),
-            // Numbers of requests differ between lives, so that late answers are to nobody.
+            // Each incarnation uses different request ids, so that late responses to an earlier one are ignored.
             requests: incarnation << 32,
         }
     }
 
-    /// Ends the process. `clean` syncs and writes down that it did.
+    /// Stops the process. With `clean`, syncs the logs and records a clean shutdown.
     pub fn stopped(mut self, clean: bool) -> BrokerDisk {
         if clean {
             self.sync();
@@ -177,12 +178,12 @@ impl Broker {
         }
     }
 
-    /// Retention takes all that is committed of a partition.
+    /// Deletes all committed records of a partition, as retention would.
     pub fn expire(&mut self, part: PartIndex) {
         self.replicas[part].expire();
     }
 
-    /// Asks for a controlled shutdown.
+    /// Requests a controlled shutdown.
     pub const fn stop(&mut self) {
         self.stopping = true;
     }
@@ -201,22 +202,22 @@ impl Broker {
         self.may_stop || (self.restarts_when_unregistered && is_unregistered())
     }
 
-    /// Returns the `min.insync.replicas` that it applies.
+    /// Returns the `min.insync.replicas` in effect.
     pub const fn min_isr(&self) -> usize {
         self.rules.min_insync
     }
 
-    /// Its epoch; -1 until it is registered.
+    /// Returns the broker epoch, or -1 until the broker is registered.
     pub const fn epoch(&self) -> i64 {
         self.epoch
     }
 
-    /// Its replicas, by partition.
+    /// Returns the replicas, by partition.
     pub fn replicas(&self) -> &[Replica] {
         &self.replicas
     }
 
-    /// Brings everything onto the disk.
+    /// Syncs all logs to disk.
     pub fn sync(&mut self) {
         self.replicas.iter_mut().for_each(Replica::sync);
     }
@@ -227,7 +228,7 @@ impl Broker {
         }
     }
 
-    /// The number of a new request.
+    /// Allocates a request id with a deadline.
     const fn ask(&mut self, until: Micros) -> Asked {
         self.requests += 1;
         Asked { id: self.requests, until }
@@ -237,7 +238,7 @@ impl Broker {
         ReplicaEligibility { epoch: self.image.broker(id).map(|broker| broker.epoch), active: self.image.is_active(id) }
     }
 
-    /// Takes a message.
+    /// Handles a message.
     pub fn receive(&mut self, from: Addr, message: Message, ctx: &mut Ctx<'_>) {
         match message {
             Message::Registered { id, result } => self.registered(from, id, result, ctx),
@@ -249,7 +250,7 @@ impl Broker {
                 let result = self.consumer_fetch(part, offset, epoch, max);
                 ctx.send(self.me, from, Message::Fetched { id, part, result });
             }
-            // Before its logs are open it knows no leaders.
+            // The leaders are unknown until the logs are open.
             Message::Metadata { .. } if !self.opened => {}
             Message::Metadata { id } => {
                 let leaders = self.leaders();
@@ -271,7 +272,7 @@ impl Broker {
         }
     }
 
-    /// Takes the time. To be called every [`super::time::BROKER_TICK`].
+    /// Runs periodic work. Call it every [`super::time::BROKER_TICK`].
     pub fn tick(&mut self, ctx: &mut Ctx<'_>) {
         self.keep_in_touch(ctx);
         self.let_held_go(ctx);
@@ -286,7 +287,8 @@ impl Broker {
         }
     }
 
-    /// Whether every partition that it leads is whole, and every one that it follows is followed.
+    /// Returns whether every partition that this broker leads is fully in sync, and all its other replicas are
+    /// following.
     pub fn is_settled(&self) -> bool {
         self.opened && self.altering.is_none() && self.replicas.iter().all(Replica::is_settled)
     }

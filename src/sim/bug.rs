@@ -1,34 +1,34 @@
-//! Faults of logic that tests plant to see them caught. A simulator that finds none of them proves nothing.
+//! Bugs that tests inject to prove that the simulator detects them.
 
-/// A planted bug.
+/// An injected bug.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Bug {
-    /// None: the code as it is.
+    /// No bug.
     #[default]
     None,
-    /// A new follower cuts its log to its high watermark and trusts what is left (KAFKA-1211, before KIP-101).
+    /// A new follower truncates its log to its high watermark and trusts the rest (KAFKA-1211, before KIP-101).
     #[cfg(test)]
     TruncateToHighWatermark,
-    /// A leader acknowledges what only its own log has.
+    /// A leader acknowledges records before they are replicated.
     #[cfg(test)]
     AnswerBeforeCommit,
-    /// A leader appends a batch again that it has already (Redpanda #3039).
+    /// A leader appends a duplicate batch (Redpanda #3039).
     #[cfg(test)]
     NoDuplicateCheck,
-    /// The controller answers before its records are committed.
+    /// The controller responds before its records are committed.
     #[cfg(test)]
     ControllerAnswersEarly,
-    /// A replica that lost its unsynced records in a crash says that it stopped in order (KAFKA-15375).
+    /// A replica that lost its unsynced records in a crash reports a clean shutdown (KAFKA-15375).
     #[cfg(test)]
     TrustedShutdown,
-    /// The controller takes every AlterPartition for new: of the partition, its leader, and the brokers in the set
-    /// (before KIP-497 and KIP-903).
+    /// The controller accepts AlterPartition requests with stale partition, leader or broker epochs (before KIP-497 and
+    /// KIP-903).
     #[cfg(test)]
     NoEpochCheck,
-    /// A start does not know where a log ended that retention had emptied.
+    /// A restart loses the end offset of a log that retention has emptied.
     #[cfg(test)]
     EndForgotten,
-    /// A new leader tells consumers where a partition ends before it knows (before KIP-207).
+    /// A new leader reports an end offset to consumers before it knows the high watermark (before KIP-207).
     #[cfg(test)]
     EndNotKnown,
 }

@@ -1,9 +1,9 @@
-//! One checker for every history: the ten anomalies that Jepsen's queue workload looks for, and what they leave open, a file
-//! each.
+//! The history checker. It detects the ten anomalies of Jepsen's queue workload and a few more, with one file per
+//! anomaly.
 //!
-//! The checker goes by `(partition, offset) → value` first and by orders after that. A send without a known outcome may
-//! have happened or not; offsets may have gaps (control records take some). It never guesses in favour of the cluster:
-//! a partition with acknowledged sends that nobody read to its end is a failure of its own.
+//! It first checks the mapping `(partition, offset) → value`, and then ordering. A send with an unknown outcome may or
+//! may not have happened, and offsets may have gaps, because control records use some. The checker never assumes that
+//! the cluster is correct: a partition with acknowledged sends that was not read to its end is a failure too.
 
 mod aborted_read;
 mod book;
@@ -34,42 +34,42 @@ use serde::Serialize;
 use super::history::{History, HistoryError};
 use book::Book;
 
-/// What can be wrong with a history.
+/// A kind of consistency violation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Anomaly {
-    /// A1: one offset of a partition held two records, or a send was acknowledged at an offset where it is not.
+    /// A1: one offset of a partition had two different records, or a send was acknowledged at the wrong offset.
     InconsistentOffset,
-    /// A2: an acknowledged record, below the end of what was read, that is not in the final read.
+    /// A2: an acknowledged record below the end of the final read is missing from it.
     LostWrite,
-    /// A3: an acknowledged record beyond all that was read after everything healed.
+    /// A3: an acknowledged record is beyond the end of the final read.
     Unseen,
     /// A4: one send at two offsets, although the producer is idempotent.
     Duplicate,
-    /// A5: a record was read whose send failed, or whose transaction was aborted.
+    /// A5: a record was read although its send failed or its transaction was aborted.
     AbortedRead,
-    /// A6: a consumer jumped over records without a new assignment.
+    /// A6: a consumer skipped records without a new assignment.
     PollSkip,
     /// A7: a consumer went back without a new assignment.
     NonMonotonicPoll,
-    /// A8: a later send of one idempotent producer lies before an earlier one.
+    /// A8: a later send of an idempotent producer has a lower offset than an earlier one.
     NonMonotonicSend,
-    /// A9: a record of a transaction was read before its commit was asked for.
+    /// A9: a transactional record was read before the commit was requested.
     PrecommittedRead,
-    /// A10: transactions that read each other's writes in a circle (G1c).
+    /// A10: transactions read each other's writes in a cycle (G1c).
     WriteCycle,
-    /// A record was read that nobody sent.
+    /// A record was read that no producer sent.
     Unsent,
-    /// A partition with acknowledged sends has no final read, so that nothing can be said of losses.
+    /// A partition with acknowledged sends has no final read, so losses cannot be checked.
     Unread,
-    /// A partition began or ended earlier than before, or gave an offset a second time.
+    /// A partition's start or end offset decreased, or an offset was assigned twice.
     OffsetWentBack,
-    /// A record of a partition that is copied from has no copy at the end, or more than one.
+    /// A record of a source partition has no copy, or more than one, at the end.
     Miscopied,
 }
 
 impl Anomaly {
-    /// Its number among the ten, if it is one of them.
+    /// Returns the number of the anomaly, if it is one of A1 to A10.
     pub const fn number(self) -> Option<u8> {
         match self {
             Anomaly::InconsistentOffset => Some(1),
@@ -86,7 +86,7 @@ impl Anomaly {
         }
     }
 
-    /// Its name in words.
+    /// Returns the display name.
     pub const fn name(self) -> &'static str {
         match self {
             Anomaly::InconsistentOffset => "inconsistent offset",
@@ -116,31 +116,31 @@ impl fmt::Display for Anomaly {
     }
 }
 
-/// One place where a history is wrong.
+/// One occurrence of an anomaly.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct Finding {
-    /// What it is.
+    /// The kind of anomaly.
     pub anomaly: Anomaly,
-    /// The partition, as in `orders-0`; empty for what spans several.
+    /// The partition, as in `orders-0`; empty if the anomaly spans several.
     pub partition: String,
-    /// What is wrong, in one sentence.
+    /// A one-sentence description.
     pub what: String,
     /// Lines of the history file that show it.
     pub lines: Vec<usize>,
 }
 
-/// What the checker counted and found.
+/// The checker's counts and findings.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
 pub struct Report {
-    /// Sends.
+    /// Number of sends.
     pub sends: usize,
-    /// Those that were acknowledged and whose transaction, if any, is not aborted.
+    /// Sends that were acknowledged and are not part of an aborted transaction.
     pub acked: usize,
-    /// Those that certainly did not happen.
+    /// Sends that definitely did not happen.
     pub failed: usize,
-    /// Those that may have happened.
+    /// Sends that may have happened.
     pub unknown: usize,
-    /// Records that polls gave.
+    /// Records returned by polls.
     pub polled: usize,
     /// Records of the final reads.
     pub final_records: usize,
@@ -148,37 +148,37 @@ pub struct Report {
     pub interleaved: usize,
     /// Sends that are in the log twice, where producers are not idempotent.
     pub allowed_duplicates: usize,
-    /// Records that went with the power of all nodes, where that is allowed.
+    /// Records lost in a power cut of all nodes, if that is allowed.
     pub allowed_losses: usize,
-    /// All that is wrong, in the order of [`Anomaly`].
+    /// All findings, in the order of [`Anomaly`].
     pub findings: Vec<Finding>,
 }
 
 impl Report {
-    /// Whether nothing is wrong.
+    /// Returns whether there are no findings.
     pub fn holds(&self) -> bool {
         self.findings.is_empty()
     }
 
-    /// How often an anomaly was found.
+    /// Returns how often an anomaly was found.
     pub fn count(&self, anomaly: Anomaly) -> usize {
         self.findings.iter().filter(|finding| finding.anomaly == anomaly).count()
     }
 }
 
-/// Judges a history.
+/// Checks a history for anomalies.
 ///
 /// # Errors
-/// When the recorder contradicts itself (an outcome without a send, one value sent twice): then nothing can be concluded.
+/// Fails if the history contradicts itself, for example with an outcome that has no send or a value that is sent twice.
 pub fn check(history: &History) -> Result<Report, HistoryError> {
     Ok(judge(&Book::read(history)?, false))
 }
 
-/// Judges the history of a cluster that acknowledges what is not on disk yet: a power cut of all nodes may take what they
-/// were told in the `window` before it, from the end of each partition and from nowhere else.
+/// Checks the history of a cluster that acknowledges records before syncing them. A power cut of all nodes may lose the
+/// records received in the `window` before it, but only from the end of each partition.
 ///
 /// # Errors
-/// As for [`check`].
+/// Same as [`check`].
 pub fn check_unsynced(history: &History, window: Duration) -> Result<Report, HistoryError> {
     let mut book = Book::read(history)?;
     let allowed_losses = power_cut::allow(&mut book, window);

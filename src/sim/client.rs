@@ -1,4 +1,4 @@
-//! Simulated clients: producers as librdkafka's idempotent ones, and consumers.
+//! Simulated clients: consumers, and idempotent producers modeled on librdkafka's.
 
 mod auditor;
 mod consumer;
@@ -13,43 +13,43 @@ use super::message::{Addr, Message};
 use super::time::{MS, Micros, SECOND};
 use logbus_model::LeaderEpoch;
 
-/// What a client knows of the leaders.
+/// A client's cache of partition leaders.
 #[derive(Debug)]
 pub struct Leaders {
     me: Addr,
     brokers: usize,
-    /// Leader and term, by partition.
+    /// Leader and leader epoch, by partition.
     known: Vec<(Option<usize>, LeaderEpoch)>,
     asked: Option<(u64, Micros)>,
-    /// When to ask next.
+    /// Time of the next Metadata request.
     ask_at: Micros,
     requests: u64,
 }
 
 impl Leaders {
-    /// A client that knows nothing.
+    /// Creates an empty cache.
     pub const fn new(me: Addr, brokers: usize) -> Leaders {
         Leaders { me, brokers, known: Vec::new(), asked: None, ask_at: 0, requests: 0 }
     }
 
-    /// The number of a new request.
+    /// Allocates a request id.
     pub const fn request(&mut self) -> u64 {
         self.requests += 1;
         self.requests
     }
 
-    /// The leader of a partition and its term.
+    /// Returns the leader of a partition and its leader epoch.
     pub fn of(&self, part: usize) -> Option<(usize, LeaderEpoch)> {
         let (leader, epoch) = *self.known.get(part)?;
         Some((leader?, epoch))
     }
 
-    /// Asks soon again: an answer said that what is known is old.
+    /// Schedules an early refresh, after a response showed that the cache is stale.
     pub fn refresh(&mut self, now: Micros) {
         self.ask_at = self.ask_at.min(now + 50 * MS);
     }
 
-    /// Asks a broker now and then.
+    /// Sends a Metadata request to a random broker when one is due.
     pub fn tick(&mut self, ctx: &mut Ctx<'_>) {
         self.asked.take_if(|(_, until)| *until <= ctx.now);
         if self.asked.is_none() && ctx.now >= self.ask_at {
@@ -63,7 +63,7 @@ impl Leaders {
         }
     }
 
-    /// Takes an answer. What it says of a term that is over is left out.
+    /// Applies a Metadata response, ignoring entries with an older leader epoch.
     pub fn answered(&mut self, id: u64, leaders: &[(Option<usize>, LeaderEpoch)], now: Micros) {
         if self.asked.take_if(|(asked, _)| *asked == id).is_none() {
             return;

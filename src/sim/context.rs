@@ -1,4 +1,4 @@
-//! What a simulated process may use while it handles an event: the time, chance, and a tray for what it sends.
+//! The context that a simulated process gets while it handles an event.
 
 use super::bug::Bug;
 use super::history::History;
@@ -8,23 +8,23 @@ use super::rng::Rng;
 use super::time::Micros;
 use logbus_model::TimestampMs;
 
-/// What an event handler may see and do.
+/// Time, randomness and outputs for an event handler.
 pub struct Ctx<'a> {
     /// Simulated time.
     pub now: Micros,
-    /// What this machine's wall clock shows.
+    /// This machine's wall clock time.
     pub wall: TimestampMs,
-    /// Chance.
+    /// The random number generator.
     pub rng: &'a mut Rng,
-    /// Sees everything, and knows what must not be.
+    /// The invariant checker.
     pub oracle: &'a mut Oracle,
-    /// What clients do and see.
+    /// The history of client operations.
     pub history: &'a mut History,
-    /// What is planted.
+    /// The injected bug.
     pub bug: Bug,
-    /// Messages to send: from, to, what.
+    /// Messages to send, as (sender, receiver, message).
     pub sent: &'a mut Vec<(Addr, Addr, Message)>,
-    /// Connections to open anew: from, to.
+    /// Connections to reopen, as (from, to).
     pub reconnects: &'a mut Vec<(Addr, Addr)>,
 }
 

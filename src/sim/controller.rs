@@ -1,5 +1,7 @@
-//! A simulated controller: the real decisions and the real images over the simulated quorum, driven as
-//! `broker::runtime::controller` drives them: a decision moves the tip at once, and is answered when it is committed.
+//! A simulated controller: the real decision logic and metadata images over the simulated quorum.
+//!
+//! As in `broker::runtime::controller`, a decision updates the tip immediately, and its response is sent once its
+//! records are committed.
 
 mod admin;
 mod planted;
@@ -30,35 +32,35 @@ use logbus_wire::records::metadata::{
 
 pub use self::admin::topic_config;
 
-/// The one topic of a simulated cluster.
+/// The only topic of a simulated cluster.
 pub const TOPIC: &str = "orders";
-/// Its id.
+/// The topic's id.
 pub const TOPIC_ID: Uuid = Uuid(0x0dd5);
 /// The cluster's id.
 const CLUSTER_ID: &str = "simulated-cluster-0001";
 
-/// What the topic is like.
+/// The topic's configuration.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct TopicPlan {
-    /// Partitions.
+    /// Partition count.
     pub partitions: usize,
-    /// Replicas of each.
+    /// Replication factor.
     pub replication: usize,
     /// `min.insync.replicas`.
     pub min_insync: usize,
 }
 
-/// What a controller has while it leads; dropped when it does not.
+/// State of the active controller, dropped when it loses leadership.
 struct Active {
     term: u32,
-    /// The committed image with every proposal since.
+    /// The committed image with all later proposals applied.
     tip: MetadataImage,
     sessions: BrokerSessions,
 }
 
-/// An answer that waits for its records.
+/// A response that waits for its records to be committed.
 struct Pending {
-    /// Offset of the last record that it rests on.
+    /// Offset of the last record that the response depends on.
     end: Offset,
     term: u32,
     to: Addr,
@@ -66,24 +68,23 @@ struct Pending {
     refusal: Message,
 }
 
-/// One controller.
 pub struct Controller {
     me: Addr,
     place: usize,
     topology: Topology,
     topic: TopicPlan,
-    /// Its voter.
+    /// This controller's Raft node.
     pub raft: Raft,
     loader: MetadataLoader,
     applied: usize,
     active: Option<Active>,
     pending: VecDeque<Pending>,
-    /// Brokers that wait for news: address, request, from where, until when.
+    /// Delayed metadata fetches, as (broker, request id, offset, deadline).
     observers: Vec<(Addr, u64, usize, Micros)>,
 }
 
 impl Controller {
-    /// A controller that starts.
+    /// Starts a controller.
     pub fn new(place: usize, topology: Topology, topic: TopicPlan, raft: Raft) -> Controller {
         Controller {
             me: Addr::Controller(place),
@@ -99,24 +100,24 @@ impl Controller {
         }
     }
 
-    /// Ends the process and starts it again.
+    /// Restarts the process.
     #[must_use]
     pub fn restarted(self, power_lost: bool, now: Micros, rng: &mut Rng) -> Controller {
         let raft = self.raft.restarted(power_lost, now, rng);
         Controller::new(self.place, self.topology, self.topic, raft)
     }
 
-    /// The newest image that is committed and applied here.
+    /// Returns the latest committed image that this controller has applied.
     pub fn image(&self) -> &MetadataImage {
         self.loader.stable()
     }
 
-    /// Whether it decides.
+    /// Returns whether this is the active controller.
     pub fn is_active(&self) -> bool {
         self.active.is_some() && self.raft.is_active()
     }
 
-    /// Takes a message.
+    /// Handles a message.
     pub fn receive(&mut self, from: Addr, message: Message, ctx: &mut Ctx<'_>) {
         match message {
             Message::Raft(message) => {
@@ -167,7 +168,7 @@ impl Controller {
         self.go_on(ctx);
     }
 
-    /// Takes the time. To be called every [`super::time::CONTROLLER_TICK`].
+    /// Runs periodic work. Call it every [`super::time::CONTROLLER_TICK`].
     pub fn tick(&mut self, ctx: &mut Ctx<'_>) {
         self.raft.tick(ctx.now, ctx.rng);
         self.go_on(ctx);
@@ -179,19 +180,19 @@ impl Controller {
         self.go_on(ctx);
     }
 
-    /// Begins to write what changed, if nothing is being written. Whether it did: [`Controller::wrote`] is to be called
-    /// when the disk is done.
+    /// Starts writing changes to disk, unless a write is in progress. If it returns `true`, call
+    /// [`Controller::complete_write`] when the write is done.
     pub fn begin_write(&mut self) -> bool {
         self.raft.sync()
     }
 
-    /// The disk is done.
+    /// Handles the completion of a disk write.
     pub fn wrote(&mut self, ctx: &mut Ctx<'_>) {
         self.raft.synced();
         self.go_on(ctx);
     }
 
-    /// Whatever follows from the state of the quorum.
+    /// Reacts to changes in the quorum's state.
     fn go_on(&mut self, ctx: &mut Ctx<'_>) {
         self.apply(ctx);
         self.follow(ctx);
@@ -201,7 +202,7 @@ impl Controller {
         }
     }
 
-    /// Applies what is committed and serves the observers.
+    /// Applies committed records and serves the observers.
     fn apply(&mut self, ctx: &mut Ctx<'_>) {
         let commit = self.raft.commit();
         if self.applied >= commit {
@@ -247,14 +248,14 @@ impl Controller {
 
     fn send_entries(&self, to: Addr, id: u64, from: usize, ctx: &mut Ctx<'_>) {
         const AT_ONCE: usize = 500;
-        // Who does not lead may have old news only.
+        // Only the active controller returns entries, because the others may be stale.
         let leads = self.raft.is_active();
         let entries = leads.then(|| self.raft.entries(from, self.raft.commit().min(from + AT_ONCE)).to_vec());
         let message = Message::MetadataFetched { id, from, entries, leader: self.raft.leader() };
         ctx.send(self.me, to, message);
     }
 
-    /// Takes over, or steps back, as the quorum says.
+    /// Becomes active or resigns, following the quorum's leadership.
     fn follow(&mut self, ctx: &mut Ctx<'_>) {
         let term = self.raft.term();
         if !self.raft.is_active() {
@@ -262,7 +263,7 @@ impl Controller {
             return;
         }
         if self.active.as_ref().is_some_and(|active| active.term == term) || self.applied < self.raft.end() {
-            // It led the term before without a break, or has not applied its own blank yet.
+            // Already active in this term, or the term's initial no-op entry is not applied yet.
             return;
         }
         ctx.oracle.controllers.decides(term, self.place);
@@ -275,7 +276,7 @@ impl Controller {
         let is_new = tip.features().metadata_version() == 0;
         self.active = Some(Active { term, tip, sessions });
         if self.loader.in_transaction() {
-            // The leader before fell in the middle of a command: half of it must not count.
+            // The previous leader failed in the middle of a transaction, whose records must not take effect.
             let abort = MetadataRecord::AbortTransactionRecord(AbortTransactionRecord::default());
             self.propose_unwrapped(abort, ctx);
         }
@@ -292,7 +293,7 @@ impl Controller {
         }
     }
 
-    /// Moves the tip over a command's records and gives them to the quorum. Whether it took them.
+    /// Applies a command's records to the tip and proposes them to the quorum. Returns whether they were accepted.
     fn propose(&mut self, records: Vec<MetadataRecord>, ctx: &mut Ctx<'_>) -> bool {
         let Some(active) = &mut self.active else { return false };
         if records.is_empty() {
@@ -301,7 +302,10 @@ impl Controller {
         let mut next = active.tip.clone();
         for record in &records {
             if let Err(error) = next.apply(record, &mut MetadataChanges::default()) {
-                ctx.oracle.broken("metadata", format!("the controller decided what its state contradicts: {error}"));
+                ctx.oracle.broken(
+                    "metadata",
+                    format!("the controller generated a record that conflicts with its state: {error}"),
+                );
                 return false;
             }
         }
@@ -310,7 +314,10 @@ impl Controller {
         active.tip = next.at(LogPosition { offset, epoch: LeaderEpoch(active.term as i32) });
         let proposed = self.raft.propose(wrapped(records).map(Arc::new), ctx.now);
         if proposed && self.raft.end() as i64 != offset.get() + 1 {
-            ctx.oracle.broken("metadata", format!("records land at {}, not at {offset}", self.raft.end() - 1));
+            ctx.oracle.broken(
+                "metadata",
+                format!("records were appended up to offset {}, expected {offset}", self.raft.end() - 1),
+            );
         }
         proposed
     }
@@ -344,7 +351,7 @@ impl Controller {
         }
     }
 
-    /// Lets answers go whose records are committed, and refuses those whose term is over.
+    /// Sends the responses whose records are committed, and fails those from an earlier term.
     fn answer(&mut self, ctx: &mut Ctx<'_>) {
         while let Some(first) = self.pending.front() {
             let lost = first.term != self.raft.term() || !self.raft.is_active();
@@ -369,7 +376,7 @@ impl Controller {
         }
     }
 
-    /// Makes the topic as soon as all brokers are there.
+    /// Creates the topic as soon as all brokers are active.
     fn create_topic(&mut self, ctx: &mut Ctx<'_>) {
         let Some(active) = &self.active else { return };
         let tip = &active.tip;
@@ -387,7 +394,7 @@ impl Controller {
         let context = Context { image: tip, rules: &rules, defaults: DEFAULTS };
         let decision = create_topics(&context, &request, &mut || TOPIC_ID, ctx.rng.next());
         if decision.records.is_empty() {
-            ctx.oracle.broken("metadata", format!("the topic is refused: {:?}", decision.answer.topics));
+            ctx.oracle.broken("metadata", format!("topic creation failed: {:?}", decision.answer.topics));
         }
         self.propose(decision.records, ctx);
     }
@@ -406,7 +413,7 @@ fn first_records(min_insync: usize) -> Vec<MetadataRecord> {
     records
 }
 
-/// A command's records as the log holds them: more than one stand between transaction markers.
+/// Returns a command's records as they are stored in the log: multiple records are wrapped in transaction markers.
 fn wrapped(records: Vec<MetadataRecord>) -> impl Iterator<Item = MetadataRecord> {
     let many = records.len() > 1;
     let begin = many.then(|| MetadataRecord::BeginTransactionRecord(BeginTransactionRecord::default()));

@@ -1,11 +1,11 @@
-//! What clients did and what they saw, in the order in which it happened: the one format that the simulator and the
-//! harness of real processes hand to the checker.
+//! The history of client operations and their results, in order. The simulator and the test harness for real processes
+//! both pass this format to the checker.
 //!
-//! # The file
-//! JSON lines, UTF-8. The first line describes the run; every other line is one event. Lines stand in the order of the
-//! events. `at` is microseconds on one clock of the recorder. Client and consumer names are free. A client notes `send`
-//! and `commit` *before* it asks and everything else *after* it was told, so that what stands earlier was not caused by
-//! what stands later.
+//! # File format
+//! The file is UTF-8 JSON lines. The first line describes the run, and each further line is one event, in order. `at`
+//! is the time in microseconds on the recorder's clock. Client and consumer names are arbitrary. A client records
+//! `send` and `commit` *before* it sends the request, and all other events *after* it receives the response, so that an
+//! earlier line is never caused by a later one.
 //!
 //! ```text
 //! {"event":"history","version":1,"idempotent":true,"isolation":"read_committed"}
@@ -18,30 +18,33 @@
 //! {"event":"final","at":99,"topic":"t","partition":0,"start":0,"records":[[5,17],[6,19]]}
 //! ```
 //!
-//! - `send`: one record. `seq` counts the sends of a client from 0 up, in the order in which it made them; `value` is
-//!   the record's content, a number that no other send of the history has. A transactional send has `"txn":N`; one that
-//!   copies a record of another topic has that one's value as `"copy_of"`. Every record of a partition that is copied from
-//!   must have one copy at the end.
-//! - `acked`: the send succeeded; `offset` is left out when the client was not told one. `failed`: it certainly did not
-//!   happen and never will (refused by the broker, or never sent). `unknown`: it may have happened, or may happen yet (a
-//!   timeout). A send without an outcome counts as unknown.
-//! - `assigned`: the consumer's position in the partition was set anew: an assignment, a seek, a reset after an offset
-//!   that is out of range. Order between polls is judged only between two of these.
-//! - `poll`: what one poll gave for one partition, as pairs of offset and value. A poll inside a transaction (consume,
-//!   transform, produce) has `"txn":N`.
-//! - `final`: what a new consumer read from the partition's first offset to its end after everything healed; `start` is
-//!   that first offset (0 unless records were deleted). A partition may have several of these lines, one after another;
-//!   one without records says that the partition was found empty.
-//! - `commit`, `abort`: `{"event":"commit","at":30,"client":"p1","txn":7}`: the client asks to end the transaction, a
-//!   number that is unique in the history. `committed`, `aborted`: it was told that this happened. A transaction that
-//!   was told neither may have gone either way.
-//! - `bounds`: `{"event":"bounds","at":40,"by":"node 1","topic":"t","partition":0,"start":3,"end":9}`: somebody was told
-//!   where a partition begins or ends; one of the two may be left out. What one source, a replica or whoever leads, says of
-//!   either never goes back.
-//! - `power_cut`: `{"event":"power_cut","at":50}`: all nodes lost what they had not synced. It stands before everything
-//!   that was asked of them after they had started again.
+//! - `send`: one record. `seq` numbers a client's sends in order, starting at 0. `value` is the record's content, a
+//!   number that is unique in the history. A transactional send has `"txn":N`. A send that copies a record from another
+//!   topic has that record's value as `"copy_of"`, and every record of a source partition must have exactly one copy at
+//!   the end.
+//! - `acked`: the send succeeded. `offset` is omitted if the client did not receive one.
+//! - `failed`: the record was not written and never will be, because the broker rejected it or it was never sent.
+//! - `unknown`: the record may have been written or may still be, as after a timeout. A send without an outcome counts
+//!   as unknown.
+//! - `assigned`: the consumer's position was reset by an assignment, a seek, or an out-of-range offset. The order of
+//!   polls is only checked between two of these events.
+//! - `poll`: the records that one poll returned for one partition, as pairs of offset and value. A poll inside a
+//!   transaction (consume, transform, produce) has `"txn":N`.
+//! - `final`: the records that a new consumer read from the partition's start to its end after the faults ended.
+//!   `start` is the first offset, which is 0 unless records were deleted. A partition can have several consecutive
+//!   `final` lines. A line without records means that the partition was empty.
+//! - `commit`, `abort`: `{"event":"commit","at":30,"client":"p1","txn":7}`: the client requests the end of a
+//!   transaction, whose number is unique in the history.
+//! - `committed`, `aborted`: the client received this outcome. A transaction with neither event can have either
+//!   outcome.
+//! - `bounds`: `{"event":"bounds","at":40,"by":"node 1","topic":"t","partition":0,"start":3,"end":9}`: a source
+//!   reported a partition's start and end offsets, one of which can be omitted. The source is a replica or the current
+//!   leader, and the offsets from one source must never decrease.
+//! - `power_cut`: `{"event":"power_cut","at":50}`: all nodes lost their unsynced data. The event comes before all
+//!   requests to the restarted nodes.
 //!
-//! `isolation` is that of all consumers; `idempotent` says whether duplicates and changes of order are anomalies.
+//! `isolation` is the isolation level of all consumers. `idempotent` says whether duplicates and reordering are
+//! anomalies.
 
 mod lines;
 
@@ -63,13 +66,13 @@ pub struct Part(pub u32);
 /// One record as a reader saw it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Seen {
-    /// Its offset.
+    /// The record's offset.
     pub offset: i64,
-    /// The value that its send gave it.
+    /// The value from the record's send.
     pub value: u64,
 }
 
-/// What consumers may see.
+/// The isolation level of the consumers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Isolation {
@@ -80,12 +83,12 @@ pub enum Isolation {
     ReadUncommitted,
 }
 
-/// How the run was set up, as far as the checker must know.
+/// The parameters of a run that the checker needs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Setup {
-    /// Producers were idempotent: each send lands once, and in order.
+    /// Whether producers were idempotent, so that each send is written once and in order.
     pub idempotent: bool,
-    /// What the consumers asked for.
+    /// The consumers' isolation level.
     pub isolation: Isolation,
 }
 
@@ -95,16 +98,16 @@ impl Default for Setup {
     }
 }
 
-/// One thing that a client did or saw. The module's documentation has the meaning of each.
+/// A client operation or result. The module documentation describes each event.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Event {
     /// A record is handed to the producer.
     Send {
-        /// Who sends.
+        /// The producer.
         client: Client,
-        /// The how many-th send of the client.
+        /// The number of this send among the client's sends.
         seq: u64,
-        /// Where to.
+        /// The target partition.
         part: Part,
         /// The record's content.
         value: u64,
@@ -115,46 +118,46 @@ pub enum Event {
     },
     /// The send succeeded.
     Acked {
-        /// Who sent.
+        /// The producer.
         client: Client,
-        /// Which send.
+        /// The number of the send.
         seq: u64,
-        /// Where it landed, if the client was told.
+        /// The record's offset, if the client received one.
         offset: Option<i64>,
     },
     /// The send did not happen.
     Failed {
-        /// Who sent.
+        /// The producer.
         client: Client,
-        /// Which send.
+        /// The number of the send.
         seq: u64,
     },
     /// The send may have happened.
     Unknown {
-        /// Who sent.
+        /// The producer.
         client: Client,
-        /// Which send.
+        /// The number of the send.
         seq: u64,
     },
-    /// A consumer's position was set anew.
+    /// A consumer's position was reset.
     Assigned {
-        /// Who reads.
+        /// The consumer.
         consumer: Client,
-        /// What.
+        /// The partition.
         part: Part,
     },
-    /// What one poll gave for one partition: a range of [`History::seen`].
+    /// The records that one poll returned for one partition, as a range of [`History::seen`].
     Poll {
-        /// Who reads.
+        /// The consumer.
         consumer: Client,
-        /// What.
+        /// The partition.
         part: Part,
         /// The records.
         records: Range<usize>,
         /// The transaction that the poll is part of.
         txn: Option<u64>,
     },
-    /// A part of the full read at the end.
+    /// A part of the final read.
     Final {
         /// The partition.
         part: Part,
@@ -163,36 +166,36 @@ pub enum Event {
         /// The records.
         records: Range<usize>,
     },
-    /// A client asks to end a transaction.
+    /// A client requests the end of a transaction.
     End {
-        /// Who.
+        /// The producer.
         client: Client,
         /// The transaction.
         txn: u64,
-        /// Whether by a commit.
+        /// Whether it requests a commit.
         commit: bool,
     },
-    /// A client was told how a transaction ended.
+    /// A client received the outcome of a transaction.
     Ended {
-        /// Who.
+        /// The producer.
         client: Client,
         /// The transaction.
         txn: u64,
         /// Whether it is committed.
         committed: bool,
     },
-    /// Somebody was told where a partition begins and ends.
+    /// A source reported a partition's start and end offsets.
     Bounds {
-        /// Who answered: a replica, or whoever leads. What one says never goes back.
+        /// The source: a replica or the current leader. Its offsets must never decrease.
         by: Client,
         /// The partition.
         part: Part,
-        /// Its first offset, if that was told.
+        /// The start offset, if reported.
         start: Option<i64>,
-        /// Its end, if that was told.
+        /// The end offset, if reported.
         end: Option<i64>,
     },
-    /// Every node lost its power.
+    /// All nodes lost power.
     PowerCut,
 }
 
@@ -201,14 +204,14 @@ pub enum Event {
 pub struct Entry {
     /// Microseconds on the recorder's clock.
     pub at: u64,
-    /// What happened.
+    /// The event.
     pub event: Event,
 }
 
 /// A recorded run.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct History {
-    /// How the run was set up.
+    /// The parameters of the run.
     pub setup: Setup,
     entries: Vec<Entry>,
     seen: Vec<Seen>,
@@ -216,7 +219,7 @@ pub struct History {
     parts: Names<(String, i32)>,
 }
 
-/// Names in the order of their first use.
+/// Interned names, in order of first use.
 #[derive(Clone, Debug, PartialEq, Eq)]
 struct Names<T: Ord> {
     list: Vec<T>,
@@ -242,47 +245,47 @@ impl<T: Ord + Clone> Names<T> {
 }
 
 impl History {
-    /// An empty history of a run.
+    /// Creates an empty history.
     pub fn new(setup: Setup) -> History {
         History { setup, ..History::default() }
     }
 
-    /// The client or consumer of that name.
+    /// Returns the client or consumer with this name, adding it if it is new.
     pub fn client(&mut self, name: &str) -> Client {
         Client(self.clients.of(name.to_owned()))
     }
 
-    /// The partition of that name.
+    /// Returns the partition with this name, adding it if it is new.
     pub fn part(&mut self, topic: &str, partition: i32) -> Part {
         Part(self.parts.of((topic.to_owned(), partition)))
     }
 
-    /// A client's name.
+    /// Returns a client's name.
     pub fn name_of(&self, client: Client) -> &str {
         self.clients.list.get(client.0 as usize).map_or("?", String::as_str)
     }
 
-    /// A partition's name, as in `orders-0`.
+    /// Returns a partition's name, as in `orders-0`.
     pub fn part_name(&self, part: Part) -> String {
         self.parts.list.get(part.0 as usize).map_or_else(|| "?".to_owned(), |(topic, index)| format!("{topic}-{index}"))
     }
 
-    /// All partitions that events name.
+    /// Returns all partitions that appear in events.
     pub fn parts(&self) -> impl Iterator<Item = Part> + use<> {
         (0..self.parts.list.len() as u32).map(Part)
     }
 
-    /// The events in order.
+    /// Returns the events in order.
     pub fn entries(&self) -> &[Entry] {
         &self.entries
     }
 
-    /// The records of a poll or of the final read.
+    /// Returns the records of a poll or of the final read.
     pub fn seen(&self, records: &Range<usize>) -> &[Seen] {
         self.seen.get(records.clone()).unwrap_or_default()
     }
 
-    /// The line of an event in the file; the setup is line 1.
+    /// Returns the line number of an event in the file. Line 1 is the setup.
     pub const fn line(entry: usize) -> usize {
         entry + 2
     }
@@ -298,7 +301,7 @@ impl History {
         self.push(at, Event::Poll { consumer, part, records, txn });
     }
 
-    /// Adds a part of the full read at the end.
+    /// Adds a part of the final read.
     pub fn read_at_end(&mut self, at: u64, part: Part, start: i64, records: &[Seen]) {
         let records = self.keep(records);
         self.push(at, Event::Final { part, start, records });

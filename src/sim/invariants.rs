@@ -1,6 +1,7 @@
-//! What must hold at every moment of a simulated run, a file each. The checker of histories judges what clients saw; this
-//! looks inside, and so names the moment at which something went wrong. `convergence` is about the end of a run, when
-//! everything has healed.
+//! Invariants that must hold throughout a simulated run, with one file per invariant.
+//!
+//! The history checker only sees what clients saw. These checks inspect internal state, so they report the moment at
+//! which a violation happens. `convergence` checks the end of a run, after all faults have ended.
 
 mod agreement;
 mod convergence;
@@ -29,22 +30,22 @@ pub use watermark::Watermarks;
 use super::message::PartIndex;
 use logbus_model::{LeaderEpoch, Offset};
 
-/// A rule that does not hold.
+/// A violated invariant.
 #[derive(Clone, Debug, PartialEq, Eq, serde::Serialize)]
 pub struct Broken {
-    /// The rule.
+    /// The name of the invariant.
     pub rule: &'static str,
-    /// How it is broken.
+    /// A description of the violation.
     pub what: String,
 }
 
-/// Where rules report that they are broken.
+/// A list of violations.
 pub type Found = Vec<Broken>;
 
-/// All rules, and what they have seen.
+/// All invariant checks and their state.
 #[derive(Debug, Default)]
 pub struct Oracle {
-    /// One leader of a partition in each term.
+    /// A partition has one leader per leader epoch.
     pub leaders: Leaders<(PartIndex, LeaderEpoch)>,
     /// One active controller in each term.
     pub controllers: Leaders<u32>,
@@ -54,11 +55,11 @@ pub struct Oracle {
     pub ledger: Agreement,
     /// The metadata log has one history.
     pub metadata: Metadata,
-    /// What is acknowledged is committed.
+    /// Acknowledged records are committed.
     pub durability: Durability,
     /// Consumers see committed records in order.
     pub order: Order,
-    /// Whoever may be elected has what is committed.
+    /// Every electable replica has all committed records.
     pub electable: Electable,
     /// Offsets do not go back over restarts.
     pub restarts: Restarts,
@@ -68,22 +69,22 @@ pub struct Oracle {
 }
 
 impl Oracle {
-    /// Reports what no rule of its own looks at.
+    /// Reports a violation that has no dedicated check.
     pub fn broken(&mut self, rule: &'static str, what: String) {
         self.other.push(Broken { rule, what });
     }
 
-    /// A producer was told that its record stands at an offset.
+    /// Checks that an acknowledged record is committed at its offset.
     pub fn acknowledged(&mut self, part: PartIndex, offset: Offset, value: u64) {
         self.durability.acknowledged(part, offset, value, &self.ledger);
     }
 
-    /// A consumer was given a record.
+    /// Checks that a consumed record is committed at its offset.
     pub fn consumed(&mut self, part: PartIndex, offset: i64, value: u64) {
         self.order.consumed(part, offset, value, &self.ledger);
     }
 
-    /// A replica is in sync by the metadata, and its broker could lead.
+    /// Checks a replica that is in sync according to the metadata and could become leader.
     pub fn is_in_sync(&mut self, part: PartIndex, place: usize, end: Offset) {
         self.electable.is_in_sync(part, place, end, &self.ledger);
     }
@@ -109,12 +110,12 @@ impl Oracle {
         of_records.into_iter().filter(move |_| keeps_records).chain(others)
     }
 
-    /// Whether a rule is broken.
+    /// Returns whether any invariant is violated.
     pub fn is_broken(&mut self) -> bool {
         self.lists().any(|list| !list.is_empty())
     }
 
-    /// What is broken, since this was asked last.
+    /// Returns the violations since the last call.
     pub fn take(&mut self) -> Found {
         self.lists().flat_map(std::mem::take).collect()
     }

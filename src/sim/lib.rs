@@ -1,17 +1,18 @@
-//! A whole cluster in one thread on simulated time, and the checker that judges what its clients saw.
+//! A deterministic simulator that runs a whole cluster in one thread on simulated time, and a checker for client
+//! histories.
 //!
-//! - `history` is what clients did and saw, in one format for simulated and for real clients; `check` looks for the ten
-//!   anomalies in it.
-//! - `run` takes one seed from its first event to its verdict. `world` has the queue of events and the processes,
-//!   `nemesis` breaks things, `operator` sends admin requests, `invariants` looks inside all the while.
-//! - `controller` and `broker` drive the pure machines of `broker::state` as the runtime does, with simulated logs
-//!   (`log`), network, disks and clocks below them. `client` has producers and consumers.
+//! - `history` records client operations, in the same format for simulated and real clients. `check` searches it for
+//!   anomalies.
+//! - `run` runs one seed from its first event to its verdict. `world` has the event queue and the processes, `nemesis`
+//!   injects faults, `operator` sends admin requests, and `invariants` checks internal state throughout the run.
+//! - `controller` and `broker` drive the pure state machines of `broker::state` as the runtime does, on simulated logs
+//!   (`log`), network, disks and clocks. `client` has the producers and consumers.
 //!
-//! What is real: every decision of the controller, the metadata images, the partition and replication machines, the rules
-//! for idempotent producers. What is not: the quorum (`raft` says why), the files, the sockets, and the glue between them,
-//! which the tests of real processes are for.
+//! The controller's decisions, the metadata images, the partition and replication state machines and the idempotent
+//! producer rules are the real code. The quorum (see `raft`), files, sockets and the code that connects them are
+//! simulated, and are covered by tests with real processes instead.
 //!
-//! Nothing in here reads a clock, a socket or a source of randomness: a seed decides everything, and replays exactly.
+//! This crate never reads a clock, a socket or an external source of randomness, so a seed replays exactly.
 
 mod broker;
 mod bug;

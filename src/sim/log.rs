@@ -1,5 +1,5 @@
-//! A partition's log as the simulator keeps it: batches as small structs, the epochs they were written in, and the real
-//! rules for producers. What a crash takes away is what was not synced.
+//! A simulated partition log: batches as small structs, their leader epochs, and the real producer state rules. A power
+//! cut can lose unsynced batches.
 
 use super::rng::Rng;
 use logbus_log::producers::{AppendOrigin, Judgement, ProducerRefusal, ProducerRules, ProducerStates, judge_beginning};
@@ -10,56 +10,57 @@ use logbus_wire::batch::BatchHeader;
 /// A batch of records whose values are consecutive numbers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Batch {
-    /// Its header, as on the disk; length and checksum are 0.
+    /// The header as stored on disk, with length and checksum set to 0.
     pub header: BatchHeader,
     /// The first record's value.
     pub value: u64,
 }
 
 impl Batch {
-    /// Number of records.
+    /// Returns the number of records.
     pub const fn count(&self) -> i64 {
         self.header.last_offset_delta as i64 + 1
     }
 
-    /// The records with their offsets.
+    /// Returns the records with their offsets.
     pub fn records(&self) -> impl Iterator<Item = (i64, u64)> + use<> {
         let (base, value) = (self.header.base_offset.get(), self.value);
         (0..self.count()).map(move |at| (base + at, value + at as u64))
     }
 }
 
-/// A record that does not follow the log's end.
+/// Error for a batch that does not start at the log end offset.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct DoesNotFit;
 
 /// One replica's log.
 #[derive(Clone, Debug, Default)]
 pub struct SimLog {
-    /// Where it begins, and ends while it has no batch: the name of the first segment.
+    /// The log start offset, which is also the end offset of an empty log. A real log keeps it in the first segment's
+    /// name.
     start: Offset,
     batches: Vec<Batch>,
-    /// Where terms began, ascending (`LeaderEpochFileCache`).
+    /// The start offset of each leader epoch, in ascending order (`LeaderEpochFileCache`).
     epochs: Vec<(LeaderEpoch, Offset)>,
     producers: ProducerStates,
-    /// What was known of producers where the log begins now: snapshots outlive the records.
+    /// The producer state at the log start offset. Producer snapshots outlive deleted records.
     producers_before: ProducerStates,
-    /// Batches that a power cut cannot take.
+    /// Number of batches that are synced to disk.
     synced: usize,
 }
 
 impl SimLog {
-    /// Where the next record will stand.
+    /// Returns the log end offset.
     pub fn end(&self) -> Offset {
         self.batches.last().map_or(self.start, |batch| batch.header.next_offset())
     }
 
-    /// Where the first record stands, or will stand.
+    /// Returns the log start offset.
     pub const fn start(&self) -> Offset {
         self.start
     }
 
-    /// Retention: removes whole batches below `offset`, from the start.
+    /// Deletes whole batches below `offset`, as retention does.
     pub fn delete_below(&mut self, offset: Offset) {
         let gone = self.batches.partition_point(|batch| batch.header.next_offset() <= offset);
         if gone == 0 {
@@ -68,7 +69,7 @@ impl SimLog {
         self.start = self.batches[gone - 1].header.next_offset();
         self.batches.drain(..gone).for_each(|batch| self.producers_before.apply(&batch.header));
         self.synced = self.synced.saturating_sub(gone);
-        // As `log::epochs` does: the term that holds the start begins there now.
+        // As in `log::epochs`, the epoch that contains the log start offset now starts there.
         let ended = self.epochs.partition_point(|&(_, start)| start <= self.start).saturating_sub(1);
         self.epochs.drain(..ended);
         if let Some(first) = self.epochs.first_mut() {
@@ -76,24 +77,24 @@ impl SimLog {
         }
     }
 
-    /// Removes everything, and begins anew at an offset.
+    /// Deletes all records and restarts the log at an offset.
     pub fn start_over(&mut self, at: Offset) {
         *self = SimLog { start: at, ..SimLog::default() };
     }
 
-    /// What a start did that knew the end of a log by its records alone.
+    /// Resets an empty log to offset 0, like a broker that derives the end offset only from records.
     pub fn forget_empty(&mut self) {
         if self.batches.is_empty() {
             self.start_over(Offset::ZERO);
         }
     }
 
-    /// All batches.
+    /// Returns all batches.
     pub fn batches(&self) -> &[Batch] {
         &self.batches
     }
 
-    /// The batches from the one that holds `offset` on, below `limit`, at most `max`.
+    /// Returns up to `max` batches below `limit`, starting with the one that contains `offset`.
     pub fn read(&self, offset: Offset, limit: Offset, max: usize) -> &[Batch] {
         let from = self.batches.partition_point(|batch| batch.header.last_offset() < offset);
         let to = self.batches.partition_point(|batch| batch.header.next_offset() <= limit);
@@ -101,13 +102,13 @@ impl SimLog {
         &self.batches[from..to]
     }
 
-    /// Notes that a term begins at the log's end.
+    /// Starts a leader epoch at the log end offset.
     pub fn begin_epoch(&mut self, epoch: LeaderEpoch) {
         let end = self.end();
         self.note_epoch(epoch, end);
     }
 
-    /// As `log::epochs` does: entries that contradict make way.
+    /// Adds an epoch entry and removes conflicting ones, as `log::epochs` does.
     fn note_epoch(&mut self, epoch: LeaderEpoch, start: Offset) {
         if let Some(&(latest, latest_start)) = self.epochs.last()
             && latest == epoch
@@ -121,10 +122,10 @@ impl SimLog {
         self.epochs.push((epoch, start));
     }
 
-    /// Judges a producer's batch.
+    /// Validates a producer's batch.
     ///
     /// # Errors
-    /// The rule that it breaks.
+    /// Returns the rule that the batch violates.
     pub fn judge(&self, header: &BatchHeader) -> Result<Judgement, ProducerRefusal> {
         let rules = ProducerRules { origin: AppendOrigin::Client, transaction_v2: false };
         let judged = self.producers.judge(header, rules)?;
@@ -132,7 +133,7 @@ impl SimLog {
         Ok(judged)
     }
 
-    /// Appends a producer's batch in a term. Gives its first offset.
+    /// Appends a producer's batch in a leader epoch and returns its base offset.
     pub fn append(&mut self, mut batch: Batch, epoch: LeaderEpoch) -> Offset {
         let base = self.end();
         batch.header.base_offset = base;
@@ -143,10 +144,10 @@ impl SimLog {
         base
     }
 
-    /// Appends what a leader has.
+    /// Appends batches fetched from the leader.
     ///
     /// # Errors
-    /// When a batch does not begin at the log's end.
+    /// Fails if a batch does not start at the log end offset.
     pub fn append_copies(&mut self, batches: &[Batch]) -> Result<(), DoesNotFit> {
         for batch in batches {
             if batch.header.base_offset != self.end() {
@@ -159,7 +160,7 @@ impl SimLog {
         Ok(())
     }
 
-    /// Removes what stands at `offset` and above.
+    /// Removes the records at `offset` and above.
     pub fn truncate(&mut self, offset: Offset) {
         if offset < self.start {
             return self.start_over(offset);
@@ -174,7 +175,7 @@ impl SimLog {
         self.replay();
     }
 
-    /// Rebuilds what is known of producers from the batches that are left.
+    /// Rebuilds the producer state from the remaining batches.
     fn replay(&mut self) {
         self.producers = self.producers_before.clone();
         for batch in &self.batches {
@@ -182,18 +183,17 @@ impl SimLog {
         }
     }
 
-    /// Everything written so far is on the disk.
+    /// Marks all batches as synced to disk.
     pub fn sync(&mut self) {
         self.synced = self.batches.len();
     }
 
-    /// Batches that a power cut could take now.
+    /// Returns the number of unsynced batches.
     pub fn unsynced(&self) -> usize {
         self.batches.len() - self.synced
     }
 
-    /// Loses a part of what was not synced, the last batch of it perhaps torn and so not readable. Gives the number of
-    /// batches that are gone.
+    /// Drops some of the unsynced batches, as a power cut or torn write would, and returns how many were lost.
     pub fn lose_power(&mut self, rng: &mut Rng) -> usize {
         let before = self.batches.len();
         let keep = self.synced + rng.index(self.unsynced() + 1);
@@ -203,7 +203,7 @@ impl SimLog {
         before - self.batches.len()
     }
 
-    /// The largest epoch up to `epoch`, and where it ended; (-1, -1) if undefined.
+    /// Returns the largest epoch up to `epoch` and its end offset, or (-1, -1) if it is undefined.
     pub fn end_offset_for(&self, epoch: LeaderEpoch) -> (LeaderEpoch, Offset) {
         const UNDEFINED: (LeaderEpoch, Offset) = (LeaderEpoch::NONE, Offset::NONE);
         if epoch == LeaderEpoch::NONE {
@@ -241,7 +241,7 @@ pub(super) mod tests {
     use logbus_model::{ProducerEpoch, ProducerId, Sequence, TimestampMs};
     use logbus_wire::batch::Attributes;
 
-    /// A batch of one producer.
+    /// Creates a batch from a fixed producer.
     pub(crate) fn batch(sequence: i32, count: i32, value: u64) -> Batch {
         Batch {
             header: BatchHeader {
@@ -263,7 +263,7 @@ pub(super) mod tests {
     }
 
     #[test]
-    fn offsets_are_dense_and_duplicates_are_known_also_after_a_truncation() {
+    fn offsets_are_contiguous_and_duplicate_detection_follows_truncation() {
         let mut log = SimLog::default();
         log.begin_epoch(LeaderEpoch(1));
         assert_eq!(log.append(batch(0, 2, 10), LeaderEpoch(1)), Offset(0));
@@ -277,7 +277,7 @@ pub(super) mod tests {
     }
 
     #[test]
-    fn a_log_that_retention_emptied_goes_on_where_it_ended() {
+    fn log_emptied_by_retention_keeps_its_end_offset() {
         let mut log = SimLog::default();
         for at in 0..3 {
             log.append(batch(at * 2, 2, at as u64 * 2), LeaderEpoch(1));
@@ -293,7 +293,7 @@ pub(super) mod tests {
     }
 
     #[test]
-    fn a_power_cut_takes_nothing_that_was_synced() {
+    fn power_cut_keeps_synced_batches() {
         let mut log = SimLog::default();
         for at in 0..5 {
             log.append(batch(at, 1, at as u64), LeaderEpoch(1));
@@ -315,7 +315,7 @@ pub(super) mod tests {
     }
 
     #[test]
-    fn reads_give_whole_batches_below_a_limit() {
+    fn reads_return_whole_batches_below_a_limit() {
         let mut log = SimLog::default();
         for at in 0..5 {
             log.append(batch(at * 2, 2, at as u64 * 2), LeaderEpoch(1));

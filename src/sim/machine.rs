@@ -1,20 +1,19 @@
-//! A simulated machine: whether it runs, what its clock shows, how fast its disk is.
+//! A simulated machine: its power state, clock and disk speed.
 
 use super::time::{MS, Micros, WALL_START_MS};
 use logbus_model::TimestampMs;
 
-/// One machine.
 #[derive(Clone, Copy, Debug)]
 pub struct MachineState {
-    /// Whether its processes run.
+    /// Whether its processes are running.
     pub up: bool,
-    /// Raised at each start: what belongs to an earlier life is to nobody.
+    /// Incremented at each restart. Events from an earlier generation are dropped.
     pub life: u32,
-    /// Its processes stand still until then (SIGSTOP).
+    /// Time until which its processes are paused (SIGSTOP).
     pub paused_until: Micros,
-    /// How far its wall clock is off.
+    /// Skew of its wall clock.
     pub skew_ms: i64,
-    /// Its disk takes this much longer until then.
+    /// Time until which its disk is slow.
     pub slow_disk_until: Micros,
 }
 
@@ -25,12 +24,12 @@ impl Default for MachineState {
 }
 
 impl MachineState {
-    /// What the wall clock shows.
+    /// Returns the wall clock time.
     pub const fn wall(&self, now: Micros) -> TimestampMs {
         TimestampMs(WALL_START_MS + (now / MS) as i64 + self.skew_ms)
     }
 
-    /// How long a write with sync takes that usually takes `usual`.
+    /// Returns the duration of a synced write that normally takes `usual`.
     pub const fn disk_delay(&self, usual: Micros, now: Micros) -> Micros {
         if now < self.slow_disk_until { usual * 40 } else { usual }
     }

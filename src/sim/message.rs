@@ -1,4 +1,4 @@
-//! Who talks, and what is said. Requests carry a number that their answers repeat.
+//! Addresses and messages of the simulated processes. A response repeats the id of its request.
 
 use logbus_model::{BrokerId, ErrorCode, LeaderEpoch, Offset};
 use logbus_state::controller::HeartbeatAnswer;
@@ -9,42 +9,42 @@ use super::log::Batch;
 use super::network::{Class, Machine};
 use super::raft::{Entry, RaftMessage};
 
-/// A process.
+/// The address of a process.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Addr {
-    /// A controller, by its place in the quorum.
+    /// A controller, by its index in the quorum.
     Controller(usize),
-    /// A broker, by its place among the brokers: broker `n` has the id `n + 1`.
+    /// A broker, by its index. Broker `n` has the id `n + 1`.
     Broker(usize),
     /// A client.
     Client(usize),
 }
 
-/// Where processes run.
+/// The placement of processes on machines.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Topology {
-    /// Brokers.
+    /// Number of brokers.
     pub brokers: usize,
-    /// Controllers.
+    /// Number of controllers.
     pub controllers: usize,
     /// Whether the first brokers' machines run the controllers too (`process.roles=broker,controller`).
     pub combined: bool,
-    /// Clients, each on its own machine.
+    /// Number of clients, each on its own machine.
     pub clients: usize,
 }
 
 impl Topology {
-    /// Machines of the cluster; those of clients have higher numbers.
+    /// Returns the number of cluster machines. Client machines have higher indexes.
     pub const fn nodes(&self) -> usize {
         if self.combined { self.brokers } else { self.brokers + self.controllers }
     }
 
-    /// All machines.
+    /// Returns the number of machines, including those of clients.
     pub const fn machines(&self) -> usize {
         self.nodes() + self.clients
     }
 
-    /// The machine of a process.
+    /// Returns the machine of a process.
     pub const fn machine(&self, addr: Addr) -> Machine {
         match addr {
             Addr::Broker(at) => at,
@@ -59,29 +59,29 @@ impl Topology {
         }
     }
 
-    /// The broker on a machine.
+    /// Returns the index of the broker on a machine.
     pub fn broker_on(&self, machine: Machine) -> Option<usize> {
         (machine < self.brokers).then_some(machine)
     }
 
-    /// The controller on a machine.
+    /// Returns the index of the controller on a machine.
     pub fn controller_on(&self, machine: Machine) -> Option<usize> {
         let at = if self.combined { Some(machine) } else { machine.checked_sub(self.brokers) };
         at.filter(|at| *at < self.controllers)
     }
 }
 
-/// The id of the broker at a place.
+/// Returns the id of the broker with this index.
 pub const fn broker_id(at: usize) -> BrokerId {
     BrokerId(at as i32 + 1)
 }
 
-/// The place of a broker, if it names one.
+/// Returns the index of a broker, if the id is valid.
 pub fn broker_at(id: BrokerId) -> Option<usize> {
     usize::try_from(id.get() - 1).ok()
 }
 
-/// A partition of the one topic, by its index.
+/// The index of a partition of the simulated topic.
 pub type PartIndex = usize;
 
 /// One partition of a follower's fetch.
@@ -89,200 +89,200 @@ pub type PartIndex = usize;
 pub struct ReplicaWant {
     /// The partition.
     pub part: PartIndex,
-    /// Where the follower stands.
+    /// The follower's fetch position.
     pub position: Position,
 }
 
-/// One partition of the answer.
+/// One partition of the response to a follower's fetch.
 #[derive(Clone, Debug)]
 pub struct ReplicaGot {
     /// The partition.
     pub part: PartIndex,
-    /// Where the follower stood.
+    /// The fetch position from the request.
     pub position: Position,
     /// The error.
     pub error: ErrorCode,
-    /// Where the logs part.
+    /// The epoch and offset at which the logs diverge.
     pub diverging: Option<(LeaderEpoch, Offset)>,
     /// The leader's high watermark.
     pub high_watermark: Offset,
-    /// Where its log begins.
+    /// The leader's log start offset.
     pub log_start: Offset,
     /// Records.
     pub batches: Vec<Batch>,
 }
 
-/// What is said.
+/// A request or response.
 #[derive(Clone, Debug)]
 pub enum Message {
     /// Between controllers.
     Raft(RaftMessage),
     /// A broker registers (BrokerRegistration).
     Register {
-        /// Request number.
+        /// Request id.
         id: u64,
-        /// Which broker.
+        /// The broker.
         broker: BrokerId,
-        /// Drawn anew at each start.
+        /// A new value at each start.
         incarnation: u64,
-        /// The epoch before, if the broker had stopped in order; else -1.
+        /// The previous broker epoch after a clean shutdown, otherwise -1.
         previous_epoch: i64,
     },
-    /// The broker's epoch.
+    /// Response with the broker epoch.
     Registered {
-        /// Request number.
+        /// Request id.
         id: u64,
-        /// Epoch or refusal.
+        /// The epoch or an error.
         result: Result<i64, ErrorCode>,
     },
-    /// A broker is alive (BrokerHeartbeat).
+    /// A broker heartbeat (BrokerHeartbeat).
     Heartbeat {
-        /// Request number.
+        /// Request id.
         id: u64,
-        /// Which broker.
+        /// The broker.
         broker: BrokerId,
         /// Its epoch.
         epoch: i64,
-        /// How far its metadata goes.
+        /// The broker's metadata offset.
         offset: Offset,
-        /// Whether it wants to stop.
+        /// Whether the broker requests a controlled shutdown.
         want_shut_down: bool,
     },
-    /// The answer.
+    /// Response to `Heartbeat`.
     HeartbeatAnswered {
-        /// Request number.
+        /// Request id.
         id: u64,
-        /// Answer or refusal.
+        /// The response or an error.
         result: Result<HeartbeatAnswer, ErrorCode>,
     },
-    /// A leader proposes in-sync sets (AlterPartition).
+    /// A leader proposes ISR changes (AlterPartition).
     Alter {
-        /// Request number.
+        /// Request id.
         id: u64,
         /// The request.
         request: Box<AlterPartitionRequest>,
     },
-    /// The answer.
+    /// Response to `Alter`.
     Altered {
-        /// Request number.
+        /// Request id.
         id: u64,
-        /// Answer or refusal.
+        /// The response or an error.
         result: Result<Box<AlterPartitionResponse>, ErrorCode>,
     },
-    /// An observer asks for metadata records (Fetch of `__cluster_metadata`).
+    /// An observer fetches metadata records (Fetch of `__cluster_metadata`).
     MetadataFetch {
-        /// Request number.
+        /// Request id.
         id: u64,
-        /// From which offset.
+        /// The fetch offset.
         from: usize,
     },
-    /// Committed records from there.
+    /// Response with the committed records from that offset.
     MetadataFetched {
-        /// Request number.
+        /// Request id.
         id: u64,
         /// The first one's offset.
         from: usize,
-        /// The records; `None` from a controller that does not lead.
+        /// The records; `None` from a controller that is not active.
         entries: Option<Vec<Entry>>,
-        /// Who leads, if known.
+        /// The leader, if known.
         leader: Option<usize>,
     },
     /// A follower fetches (Fetch with a replica id).
     ReplicaFetch {
-        /// Request number.
+        /// Request id.
         id: u64,
-        /// Which follower.
+        /// The follower.
         follower: BrokerId,
         /// Its broker epoch.
         broker_epoch: i64,
-        /// What.
+        /// The partitions to fetch.
         wants: Vec<ReplicaWant>,
     },
-    /// The answer.
+    /// Response to `ReplicaFetch`.
     ReplicaFetched {
-        /// Request number.
+        /// Request id.
         id: u64,
         /// By partition.
         got: Vec<ReplicaGot>,
     },
-    /// A follower asks where its leader's log ends, or begins; a consumer, how far it may read, or from where (ListOffsets).
+    /// A follower or consumer requests a partition's start or end offset (ListOffsets).
     Locate {
-        /// Request number.
+        /// Request id.
         id: u64,
         /// The partition.
         part: PartIndex,
-        /// The term in which it asks.
+        /// The leader epoch that the sender knows.
         epoch: LeaderEpoch,
-        /// The end, and not the start.
+        /// Whether to return the end offset instead of the start offset.
         end: bool,
     },
-    /// The answer.
+    /// Response to `ListOffsets`.
     Located {
-        /// Request number.
+        /// Request id.
         id: u64,
         /// The partition.
         part: PartIndex,
-        /// The term in which it was asked.
+        /// The leader epoch from the request.
         epoch: LeaderEpoch,
         /// Offset or error.
         result: Result<Offset, ErrorCode>,
     },
-    /// A client asks who leads (Metadata).
+    /// A client requests the partition leaders (Metadata).
     Metadata {
-        /// Request number.
+        /// Request id.
         id: u64,
     },
-    /// Leader and term of each partition.
+    /// Response with the leader and leader epoch of each partition.
     MetadataAnswered {
-        /// Request number.
+        /// Request id.
         id: u64,
         /// By partition.
         leaders: Vec<(Option<usize>, LeaderEpoch)>,
     },
     /// A producer sends a batch with acks=all (Produce).
     Produce {
-        /// Request number.
+        /// Request id.
         id: u64,
-        /// Where to.
+        /// The partition.
         part: PartIndex,
-        /// What.
+        /// The batch.
         batch: Batch,
     },
-    /// The answer.
+    /// Response to `Produce`.
     Produced {
-        /// Request number.
+        /// Request id.
         id: u64,
-        /// Where to.
+        /// The partition.
         part: PartIndex,
         /// First offset, or error.
         result: Result<Offset, ErrorCode>,
     },
     /// A consumer fetches (Fetch).
     Fetch {
-        /// Request number.
+        /// Request id.
         id: u64,
         /// The partition.
         part: PartIndex,
-        /// From where.
+        /// The fetch offset.
         offset: Offset,
-        /// The term that the consumer knows.
+        /// The leader epoch that the consumer knows.
         epoch: LeaderEpoch,
-        /// Batches at most.
+        /// Maximum number of batches.
         max: usize,
     },
-    /// The answer.
+    /// Response to `Fetch`.
     Fetched {
-        /// Request number.
+        /// Request id.
         id: u64,
         /// The partition.
         part: PartIndex,
-        /// High watermark, term and records, or error.
+        /// High watermark, leader epoch and records, or an error.
         result: Result<(Offset, LeaderEpoch, Vec<Batch>), ErrorCode>,
     },
 }
 
 impl Message {
-    /// How it travels.
+    /// Returns the delivery semantics of this message.
     pub const fn class(&self) -> Class {
         match self {
             Message::Raft(_) | Message::Heartbeat { .. } | Message::Alter { .. } => Class::Single,
@@ -291,7 +291,7 @@ impl Message {
         }
     }
 
-    /// A small number for the kind, for the fingerprint of a run.
+    /// Returns a number for the message type, used in the fingerprint of a run.
     pub const fn kind(&self) -> u64 {
         match self {
             Message::Raft(RaftMessage::RequestVote { .. }) => 1,

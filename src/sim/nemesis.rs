@@ -1,9 +1,10 @@
-//! Chooses the faults. It keeps to what the cluster promises to survive: of each partition, never are so many replicas
-//! lost at a time that an acknowledged record has no safe place left (fewer than `min.insync.replicas`).
+//! Injects faults, within what the cluster guarantees to survive: fewer than `min.insync.replicas` replicas of a
+//! partition are lost at a time, so every acknowledged record keeps a safe copy.
 //!
-//! A replica counts as lost from the moment in which a power cut takes records from it until it is in sync again; and as
-//! KIP-966 lets no replica lead that stopped out of order while it was out of sync, a broker that is killed in that time
-//! counts too. So while one is lost, the others are not killed; they may be cut off, paused, slowed down and stopped.
+//! A replica counts as lost from the power cut that takes its records until it is back in sync. KIP-966 does not elect
+//! a replica that shut down uncleanly while it was out of sync, so a broker that is killed during that time also counts
+//! as lost. While one broker is lost, the others are therefore not killed, but they can be partitioned, paused, slowed
+//! down or stopped cleanly.
 
 use super::message::{Addr, broker_at, broker_id};
 use super::network::Machine;
@@ -13,27 +14,27 @@ use super::world::{Ending, World};
 use logbus_model::BrokerId;
 use logbus_state::metadata::PartitionImage;
 
-/// The kinds of faults.
+/// A kind of fault.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[repr(usize)]
 pub enum Fault {
     /// `kill -9` of a machine's processes.
     Kill,
-    /// Of all machines at once.
+    /// `kill -9` on all machines at once.
     KillAll,
-    /// The power goes on one machine: unsynced records are lost, the last perhaps torn.
+    /// One machine loses power. Unsynced records are lost, and the last one may be torn.
     PowerCut,
     /// A machine comes back with an empty data directory.
     Wipe,
-    /// A stop in order.
+    /// A clean shutdown.
     CleanStop,
     /// SIGSTOP, and SIGCONT later.
     Pause,
-    /// Nothing gets through between two machines.
+    /// A network partition between two machines.
     Cut,
-    /// Nothing gets through in one direction.
+    /// A network partition in one direction.
     OneWayCut,
-    /// Nothing gets through to or from a machine.
+    /// A machine is partitioned from all others.
     Isolate,
     /// Messages are lost.
     Loss,
@@ -41,15 +42,15 @@ pub enum Fault {
     Copies,
     /// A link is slow.
     Slow,
-    /// A link holds everything back for a while.
+    /// A link delays all messages for a while and then releases them.
     Clog,
     /// A disk is slow.
     SlowDisk,
     /// A wall clock jumps.
     ClockJump,
-    /// The replicas of a partition move.
+    /// A partition is reassigned.
     Move,
-    /// Nobody writes to a partition for a while, and retention empties it, on all brokers or on one.
+    /// Writes to a partition pause and retention empties it, on one broker or on all.
     Expire,
 }
 
@@ -75,7 +76,7 @@ impl Fault {
         Fault::Expire,
     ];
 
-    /// Its name.
+    /// Returns the name used in reports.
     pub const fn name(self) -> &'static str {
         match self {
             Fault::Kill => "kill",
@@ -110,26 +111,26 @@ enum Undo {
     Slow(Machine, Machine),
 }
 
-/// The one who breaks things.
+/// The fault injector.
 pub(super) struct Nemesis {
     weights: [u64; Fault::ALL.len()],
     undo: Vec<(Micros, Undo)>,
-    /// Partitions that nobody writes to, and when retention comes to them.
+    /// Partitions whose writes are paused, with the time at which retention empties them.
     quiet: Vec<(Micros, usize)>,
     /// The broker that lost records and is not in sync yet.
     lost: Option<usize>,
     pub operator: Operator,
     pub counts: FaultCounts,
-    /// Batches that power cuts and wipes took.
+    /// Number of batches lost to power cuts and wipes.
     pub batches_lost: u64,
 }
 
 impl Nemesis {
-    /// Draws how much of what there will be.
+    /// Chooses a random weight for each kind of fault.
     pub(super) fn draw(world: &mut World, operator: Operator) -> Nemesis {
         let mut weights = Fault::ALL.map(|_| *world.rng.pick(&[0, 1, 3, 10]).unwrap_or(&1));
         weights[Fault::KillAll as usize] = weights[Fault::KillAll as usize].min(1);
-        // A run without any fault that hurts would be for nothing.
+        // Every run needs some disruptive faults to be useful.
         weights[Fault::Kill as usize] += 1;
         weights[Fault::Cut as usize] += 1;
         weights[Fault::PowerCut as usize] += 1;
@@ -144,7 +145,7 @@ impl Nemesis {
         }
     }
 
-    /// Ends what is over, and does one thing more.
+    /// Ends expired faults and injects one more.
     pub(super) fn step(&mut self, world: &mut World) {
         self.end_what_is_over(world);
         self.expire(world);
@@ -157,7 +158,7 @@ impl Nemesis {
         }
         self.operator.step(world, self.lost);
         let total = self.weights.iter().sum();
-        // Some faults are not allowed at the moment: another is drawn then.
+        // If a fault is not allowed right now, draw another.
         for _ in 0..8 {
             let mut at = world.rng.below(total);
             let chosen = Fault::ALL.into_iter().zip(self.weights).find_map(|(fault, weight)| {
@@ -190,7 +191,7 @@ impl Nemesis {
         }
     }
 
-    /// Does a fault, if it is allowed now.
+    /// Injects a fault if it is allowed now.
     fn inject(&mut self, fault: Fault, world: &mut World) -> bool {
         let nodes = world.plan.topology.nodes();
         let node = target(world);
@@ -226,7 +227,7 @@ impl Nemesis {
                     self.disturb(fault, (other, node), until, world);
                 }
                 if fault == Fault::OneWayCut && world.rng.chance(50) {
-                    // Deaf to all, or dumb to all, in one direction.
+                    // Block all outgoing or all incoming traffic of the node.
                     for machine in (0..machines).filter(|machine| *machine != node) {
                         let link = if other.is_multiple_of(2) { (node, machine) } else { (machine, node) };
                         self.disturb(fault, link, until, world);
@@ -248,7 +249,7 @@ impl Nemesis {
             Fault::ClockJump => {
                 let jump = world.rng.between(1, 8000) as i64 - 4000;
                 let state = &mut world.machines[node];
-                // Far enough for sessions to end early, and not so far that healing takes for ever.
+                // Large enough to expire sessions early, but small enough that the cluster recovers in time.
                 state.skew_ms = (state.skew_ms + jump).clamp(-6000, 6000);
                 true
             }
@@ -256,7 +257,7 @@ impl Nemesis {
                 let part = world.rng.index(world.plan.topic.partitions);
                 let mut replicas: Vec<BrokerId> = (0..world.brokers.len()).map(broker_id).collect();
                 let topic = world.plan.topic;
-                // Where all brokers have a replica already, one can only leave and come back.
+                // If every broker already has a replica, a reassignment can only remove one and add it back later.
                 let wanted = world.rng.between(topic.min_insync as u64, topic.replication as u64 + 1) as usize;
                 while replicas.len() > wanted {
                     replicas.remove(world.rng.index(replicas.len()));
@@ -274,14 +275,14 @@ impl Nemesis {
         }
     }
 
-    /// Retention takes what is old: nothing that a producer may send again.
+    /// Applies retention to paused partitions, unless a producer could still resend one of their records.
     fn expire(&mut self, world: &mut World) {
         let now = world.now;
         for (_, part) in self.quiet.extract_if(.., |(at, _)| *at <= now) {
             if !world.producers.iter().all(|producer| producer.is_idle(part)) {
                 continue;
             }
-            // Each broker looks at its logs when it likes.
+            // Brokers run retention independently of each other.
             let all = world.rng.chance(50);
             let one = world.rng.index(world.brokers.len());
             for (place, slot) in world.brokers.iter_mut().enumerate() {
@@ -331,13 +332,13 @@ impl Nemesis {
         true
     }
 
-    /// Takes records away, if every one that is committed has another safe place.
+    /// Injects a fault that loses records, if every committed record has another safe copy.
     fn lose(&mut self, node: Machine, how: Ending, world: &mut World) -> bool {
         if !world.machines[node].up {
             return false;
         }
         let Some(place) = world.plan.topology.broker_on(node) else {
-            // A controller by itself: its vote and log are synced, so that a power cut is no more than a kill.
+            // A dedicated controller syncs its vote and log, so a power cut is equivalent to a kill.
             if how == Ending::PowerCut {
                 let again = world.now + world.rng.between(50 * MS, 5 * SECOND);
                 world.end(node, how, again);
@@ -351,13 +352,13 @@ impl Nemesis {
         let again = world.now + world.rng.between(50 * MS, 5 * SECOND);
         let lost = world.end(node, how, again);
         self.batches_lost += lost as u64;
-        // A vote must outlive a wiped broker: the controller beside it keeps its own disk.
+        // Votes must survive a wiped broker, so a combined node's controller keeps its own disk.
         self.lost = Some(place);
         true
     }
 }
 
-/// The machine that a fault is for: often one that matters, the leader of a partition or the active controller.
+/// Picks the machine for a fault, preferring partition leaders and the active controller.
 fn target(world: &mut World) -> Machine {
     let any = world.rng.index(world.plan.topology.nodes());
     let chosen = match world.rng.below(10) {
@@ -374,7 +375,7 @@ fn target(world: &mut World) -> Machine {
     chosen.unwrap_or(any)
 }
 
-/// Whom a machine is to be cut off from: often one that replicates with it.
+/// Picks the other end of a network fault, preferring machines that share a partition with `node`.
 fn partner(node: Machine, world: &mut World) -> Machine {
     let machines = world.plan.topology.machines();
     let any = (node + 1 + world.rng.index(machines - 1)) % machines;
@@ -402,7 +403,7 @@ fn partition(world: &World, part: usize) -> Option<&PartitionImage> {
     world.newest_image().topic(super::controller::TOPIC)?.partition(part as i32).map(|partition| &**partition)
 }
 
-/// Whether the newest metadata knows this life of a broker, unfenced.
+/// Returns whether the latest metadata has this broker's current incarnation registered and unfenced.
 fn is_registered(world: &World, place: usize) -> bool {
     let image = world.newest_image();
     let id = broker_id(place);
@@ -410,7 +411,7 @@ fn is_registered(world: &World, place: usize) -> bool {
     image.is_active(id) && image.broker(id).map(|broker| broker.epoch) == epoch
 }
 
-/// Whether every partition of a broker has another replica in sync.
+/// Returns whether every partition of a broker has another in-sync replica.
 fn has_safe_copies(world: &World, place: usize) -> bool {
     let id = broker_id(place);
     let topic = world.newest_image().topic(super::controller::TOPIC);
@@ -418,7 +419,7 @@ fn has_safe_copies(world: &World, place: usize) -> bool {
     partitions.all(|p| !p.has_replica(id) || p.isr.iter().any(|other| *other != id))
 }
 
-/// Whether a broker is in sync in all its partitions again.
+/// Returns whether a broker is back in the ISR of all its partitions.
 fn is_whole(world: &World, place: usize) -> bool {
     let id = broker_id(place);
     let topic = world.newest_image().topic(super::controller::TOPIC);

@@ -1,53 +1,53 @@
-//! The simulated network: for each ordered pair of machines a delay, losses, copies, a cut, or a clog that holds
-//! everything back and lets it go at once.
+//! The simulated network. Each ordered pair of machines has a link that can delay, drop or duplicate messages, be
+//! partitioned, or be clogged, which holds all messages and then releases them at once.
 
 use super::rng::Rng;
 use super::time::{MS, Micros};
 
-/// A machine: a node of the cluster, or a client. An index.
+/// The index of a machine, which is a cluster node or a client.
 pub type Machine = usize;
 
-/// How messages travel.
+/// The delivery semantics of a message.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Class {
-    /// On a connection: in order, never twice. Its senders have one message under way.
+    /// Delivered in order and at most once. The sender has one message in flight.
     Connection,
-    /// Several on one connection: if one is lost, all that follow are, until the sender connects anew. A proxy may
-    /// deliver one a second time.
+    /// Several in flight on one connection. After one is lost, all later ones are lost until the sender reconnects. A
+    /// proxy may deliver one twice.
     Pipelined,
-    /// Each by itself: overtaken and repeated.
+    /// Delivered independently, so it can be reordered and duplicated.
     Single,
 }
 
 /// One direction between two machines.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Link {
-    /// Nothing gets through.
+    /// Whether all messages are dropped.
     pub cut: bool,
     /// Messages lost, in percent.
     pub loss: u32,
-    /// Messages that arrive a second time later, in percent; of those only that a proxy could repeat.
+    /// Percentage of messages that arrive again later. Applies only to those that a proxy could repeat.
     pub copies: u32,
     /// Added to each delay.
     pub slow: Micros,
     /// Everything sent before this time arrives after it.
     pub clogged_until: Micros,
-    /// When the last message in order arrives: a connection does not reorder.
+    /// Arrival time of the last ordered message, because a connection does not reorder.
     last: Micros,
-    /// A pipelined message was lost.
+    /// Whether a pipelined message was lost.
     broken: bool,
-    /// The life of the receiver that pipelined messages go to.
+    /// The receiver's generation for pipelined messages.
     life: Option<u32>,
 }
 
-/// What the network did to messages.
+/// Message counters.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct NetworkCounts {
     /// Sent.
     pub sent: u64,
-    /// Lost because of a cut.
+    /// Dropped by a network partition.
     pub cut: u64,
-    /// Lost by chance.
+    /// Dropped at random.
     pub lost: u64,
     /// Delivered twice.
     pub copied: u64,
@@ -57,7 +57,7 @@ pub struct NetworkCounts {
     pub slowed: u64,
 }
 
-/// When a message arrives: not at all, once, or twice.
+/// The zero, one or two arrival times of a message.
 pub type Arrivals = [Option<Micros>; 2];
 
 /// All links.
@@ -65,19 +65,19 @@ pub type Arrivals = [Option<Micros>; 2];
 pub struct Network {
     machines: usize,
     links: Vec<Link>,
-    /// Usual delay, from and to.
+    /// Range of the normal delay.
     delay: (Micros, Micros),
-    /// What happened.
+    /// Message counters.
     pub counts: NetworkCounts,
 }
 
 impl Network {
-    /// A network without faults.
+    /// Creates a network without faults.
     pub fn new(machines: usize, delay: (Micros, Micros)) -> Network {
         Network { machines, links: vec![Link::default(); machines * machines], delay, counts: NetworkCounts::default() }
     }
 
-    /// One direction.
+    /// Returns the link from one machine to another.
     pub fn link(&mut self, from: Machine, to: Machine) -> &mut Link {
         &mut self.links[from * self.machines + to]
     }
@@ -89,13 +89,13 @@ impl Network {
         }
     }
 
-    /// Connects anew for pipelined messages.
+    /// Reopens the connection for pipelined messages.
     pub fn reconnect(&mut self, from: Machine, to: Machine) {
         let link = self.link(from, to);
         (link.broken, link.life) = (false, None);
     }
 
-    /// When a message arrives that is sent now, to a receiver in its `life`-th life: not at all, once, or twice.
+    /// Sends a message to the given generation of a receiver, and returns its arrival times.
     pub fn send(
         &mut self,
         (from, to): (Machine, Machine),
@@ -141,7 +141,7 @@ impl Network {
         }
         let copy = class != Class::Connection && link.copies > 0 && rng.chance(link.copies);
         self.counts.copied += u64::from(copy);
-        // Most copies are a little late, some very.
+        // Most duplicates arrive slightly late, and some very late.
         let late = if rng.chance(30) { 20_000 * MS } else { 3000 * MS };
         [Some(at), copy.then(|| at + rng.between(MS, late))]
     }
@@ -152,7 +152,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_cut_holds_in_one_direction_until_it_heals() {
+    fn partition_blocks_one_direction_until_healed() {
         let (mut network, mut rng) = (Network::new(2, (100, 200)), Rng::new(1));
         network.link(0, 1).cut = true;
         assert_eq!(network.send((0, 1), Class::Connection, 0, 0, &mut rng), [None, None]);
@@ -163,7 +163,7 @@ mod tests {
     }
 
     #[test]
-    fn a_connection_keeps_its_order_and_a_clog_lets_all_go_at_its_end() {
+    fn connection_keeps_order_and_clog_delays_all_messages() {
         let (mut network, mut rng) = (Network::new(2, (100, 5000)), Rng::new(1));
         network.link(0, 1).clogged_until = 9000;
         let arrivals: Vec<_> =
@@ -173,7 +173,7 @@ mod tests {
     }
 
     #[test]
-    fn copies_come_later_and_never_on_a_connection() {
+    fn duplicates_arrive_later_and_never_on_a_connection() {
         let (mut network, mut rng) = (Network::new(2, (100, 200)), Rng::new(1));
         network.link(0, 1).copies = 100;
         let [first, second] = network.send((0, 1), Class::Single, 0, 0, &mut rng);
@@ -182,7 +182,7 @@ mod tests {
     }
 
     #[test]
-    fn after_a_lost_pipelined_message_nothing_arrives_until_the_sender_connects_anew() {
+    fn lost_pipelined_message_blocks_the_link_until_reconnect() {
         let (mut network, mut rng) = (Network::new(2, (100, 200)), Rng::new(1));
         let mut arrives =
             |network: &mut Network, life| network.send((0, 1), Class::Pipelined, life, 0, &mut rng)[0].is_some();
@@ -193,6 +193,6 @@ mod tests {
         assert!(!arrives(&mut network, 0));
         network.reconnect(0, 1);
         assert!(arrives(&mut network, 0));
-        assert!(!arrives(&mut network, 1), "the receiver started anew");
+        assert!(!arrives(&mut network, 1), "the receiver restarted");
     }
 }

@@ -1,7 +1,7 @@
 //! Sends admin requests while faults are active: unregisters brokers, changes the voter set, and changes configs.
 //!
-//! Like the nemesis, the operator stays within what the cluster promises to survive. While a broker has lost records, it
-//! does not unregister the others or lower `min.insync.replicas` to 1.
+//! Like the nemesis, the operator stays within what the cluster guarantees to survive. While a broker has lost records,
+//! it does not unregister the others or lower `min.insync.replicas` to 1.
 
 use super::controller::{TOPIC, topic_config};
 use super::message::broker_id;

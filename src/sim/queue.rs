@@ -1,4 +1,4 @@
-//! The queue of events: by time, and among events of one time in the order in which they were made.
+//! The event queue, ordered by time and then by insertion.
 
 use std::cmp::Ordering;
 use std::collections::BinaryHeap;
@@ -26,13 +26,13 @@ impl<T> PartialOrd for Item<T> {
 }
 
 impl<T> Ord for Item<T> {
-    /// Backwards: the heap gives the largest first, and the earliest is wanted.
+    /// Reversed, because `BinaryHeap` pops the largest item and the earliest is needed.
     fn cmp(&self, other: &Self) -> Ordering {
         (other.at, other.order).cmp(&(self.at, self.order))
     }
 }
 
-/// Events that are to happen.
+/// The pending events.
 pub struct Queue<T> {
     heap: BinaryHeap<Item<T>>,
     made: u64,
@@ -51,7 +51,7 @@ impl<T> Queue<T> {
         self.heap.push(Item { at, order: self.made, event });
     }
 
-    /// Takes the earliest event.
+    /// Removes and returns the earliest event.
     pub fn pop(&mut self) -> Option<(Micros, T)> {
         self.heap.pop().map(|item| (item.at, item.event))
     }
@@ -62,7 +62,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn events_come_by_time_and_then_in_the_order_of_their_making() {
+    fn events_are_ordered_by_time_then_insertion() {
         let mut queue = Queue::default();
         for (at, event) in [(5, 'c'), (1, 'a'), (5, 'd'), (2, 'b')] {
             queue.push(at, event);

@@ -1,9 +1,9 @@
-//! A small Raft for the simulated metadata quorum: election, replication, commit by majority, and a leader that steps
-//! down when it does not hear a majority. No I/O and no clock: times come in, messages go out once what they promise is
-//! on the disk.
+//! A small Raft implementation for the simulated metadata quorum: elections, replication, majority commit, and a leader
+//! that steps down when it loses contact with the majority. It has no I/O and no clock. The caller passes in the time,
+//! and a message is released only once the state that it depends on is on disk.
 //!
-//! It exists in the simulator alone. The shipped quorum is openraft, which runs on an async runtime and cannot be driven by
-//! a simulated clock; it has its own simulation upstream. What is tested here is everything above the quorum.
+//! Only the simulator uses it. The real quorum is openraft, which needs an async runtime and cannot run on a simulated
+//! clock; it has its own simulation tests upstream. This simulator tests everything above the quorum.
 
 mod voters;
 
@@ -15,21 +15,21 @@ use super::rng::Rng;
 use super::time::{ELECTION_TIMEOUT, Micros, RAFT_HEARTBEAT};
 use logbus_wire::records::metadata::MetadataRecord;
 
-/// One entry: one record of the metadata log, or the blank with which a term begins.
+/// A log entry: a metadata record, or the no-op entry that starts a term.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Entry {
     /// The leader's term.
     pub term: u32,
-    /// The record; `None` for the blank.
+    /// The record; `None` for the no-op entry.
     pub record: Option<Arc<MetadataRecord>>,
     /// A new voter set, in an entry without a record.
     pub voters: Option<VoterSet>,
 }
 
-/// What voters say to each other.
+/// A message between voters.
 #[derive(Clone, Debug)]
 pub enum RaftMessage {
-    /// A candidate asks.
+    /// A candidate requests a vote.
     RequestVote {
         /// Its term.
         term: u32,
@@ -38,31 +38,31 @@ pub enum RaftMessage {
         /// The term of its last entry.
         last_term: u32,
     },
-    /// A voter answers.
+    /// Response to `RequestVote`.
     Vote {
         /// Its term.
         term: u32,
         /// Whether it votes for the candidate.
         granted: bool,
     },
-    /// A leader sends entries, or none as a sign of life.
+    /// A leader sends entries, or none as a heartbeat.
     Append {
         /// Its term.
         term: u32,
-        /// Where the entries belong.
+        /// The index of the first entry.
         from: usize,
-        /// The term of the entry before.
+        /// The term of the preceding entry.
         before: u32,
         /// The entries.
         entries: Vec<Entry>,
         /// How many entries are committed.
         commit: usize,
     },
-    /// A follower answers.
+    /// Response to `Append`.
     Appended {
         /// Its term.
         term: u32,
-        /// Up to where its log is the leader's; or where it should try again.
+        /// The index up to which the log matches the leader's, or the index at which the leader should retry.
         end: Result<usize, usize>,
     },
 }
@@ -74,7 +74,7 @@ enum Role {
     Leader { next: Vec<usize>, matched: Vec<usize>, heard: Vec<Micros> },
 }
 
-/// What a power cut leaves.
+/// The state that survives a power cut.
 #[derive(Clone, Debug, Default)]
 struct Stored {
     term: u32,
@@ -82,7 +82,7 @@ struct Stored {
     log: Vec<Entry>,
 }
 
-/// A write on its way to the disk.
+/// A disk write in progress.
 #[derive(Clone, Debug)]
 struct Writing {
     generation: u64,
@@ -92,7 +92,7 @@ struct Writing {
     entries: Vec<Entry>,
 }
 
-/// One voter.
+/// One Raft node.
 #[derive(Clone, Debug)]
 pub struct Raft {
     me: usize,
@@ -109,22 +109,22 @@ pub struct Raft {
     election_at: Micros,
     heartbeat_at: Micros,
     stored: Stored,
-    /// Raised with each change of term, vote or log.
+    /// Incremented on each change of the term, vote or log.
     generation: u64,
-    /// Up to which generation the disk has everything.
+    /// The latest generation that is fully on disk.
     durable: u64,
     writing: Option<Writing>,
-    /// From where the log differs from what was last given to the disk.
+    /// The first index at which the log differs from the last write.
     changed_from: usize,
-    /// Messages with the generation that they promise.
+    /// Outgoing messages, each with the generation that must be on disk before it is sent.
     held: VecDeque<(u64, usize, RaftMessage)>,
 }
 
-/// Entries in one message.
+/// Maximum number of entries in one message.
 const BATCH: usize = 200;
 
 impl Raft {
-    /// A voter of a new quorum.
+    /// Creates a voter of a new quorum.
     pub fn new(me: usize, voters: usize, now: Micros, rng: &mut Rng) -> Raft {
         Raft::with(me, voters, Stored::default(), now, rng)
     }
@@ -153,47 +153,48 @@ impl Raft {
         raft
     }
 
-    /// Starts again after the process ended: with all it wrote, or after a power cut with what was synced.
+    /// Restarts the node with all its state, or after a power cut with only the synced state.
     #[must_use]
     pub fn restarted(self, power_lost: bool, now: Micros, rng: &mut Rng) -> Raft {
         let stored = if power_lost { self.stored } else { Stored { term: self.term, vote: self.vote, log: self.log } };
         Raft::with(self.me, self.nodes, stored, now, rng)
     }
 
-    /// The term.
+    /// Returns the current term.
     pub const fn term(&self) -> u32 {
         self.term
     }
 
-    /// Who leads, as far as is known.
+    /// Returns the leader, if known.
     pub const fn leader(&self) -> Option<usize> {
         self.leader
     }
 
-    /// Whether this voter leads and what it leads with is committed: everything before its term is known to be.
+    /// Returns whether this node is the leader and has committed an entry of its term, which commits all earlier
+    /// entries.
     pub fn is_active(&self) -> bool {
         matches!(self.role, Role::Leader { .. })
             && self.commit > 0
             && self.log.get(self.commit - 1).is_some_and(|entry| entry.term == self.term)
     }
 
-    /// How many entries are committed.
+    /// Returns the number of committed entries.
     pub const fn commit(&self) -> usize {
         self.commit
     }
 
-    /// How many entries there are.
+    /// Returns the number of entries.
     pub fn end(&self) -> usize {
         self.log.len()
     }
 
-    /// Entries from `from` up to `to`, as far as there are any.
+    /// Returns the existing entries in `from..to`.
     pub fn entries(&self, from: usize, to: usize) -> &[Entry] {
         let to = to.min(self.log.len());
         &self.log[from.min(to)..to]
     }
 
-    /// Adds records, if this voter is active. Whether it did.
+    /// Appends records if this node is active, and returns whether it did.
     pub fn propose(&mut self, records: impl IntoIterator<Item = Arc<MetadataRecord>>, now: Micros) -> bool {
         if !self.is_active() {
             return false;
@@ -205,7 +206,7 @@ impl Raft {
         true
     }
 
-    /// Takes the time: elections, signs of life.
+    /// Starts elections and sends heartbeats when they are due.
     pub fn tick(&mut self, now: Micros, rng: &mut Rng) {
         match &self.role {
             Role::Leader { .. } => {
@@ -222,7 +223,7 @@ impl Raft {
         }
     }
 
-    /// Takes a message.
+    /// Handles a message.
     pub fn receive(&mut self, from: usize, message: RaftMessage, now: Micros, rng: &mut Rng) {
         let (RaftMessage::RequestVote { term, .. }
         | RaftMessage::Vote { term, .. }
@@ -289,8 +290,8 @@ impl Raft {
         }
     }
 
-    /// Begins to write what the disk lacks, if nothing is on its way. Whether a write began: then [`Raft::synced`] is
-    /// to be called when it is done.
+    /// Starts writing unsynced state, unless a write is in progress. If it returns `true`, call [`Raft::synced`] when
+    /// the write is done.
     pub fn sync(&mut self) -> bool {
         if self.writing.is_some() || self.durable == self.generation {
             return false;
@@ -302,7 +303,7 @@ impl Raft {
         true
     }
 
-    /// The write is done.
+    /// Completes the write in progress.
     pub fn synced(&mut self) {
         let Some(done) = self.writing.take() else { return };
         (self.stored.term, self.stored.vote) = (done.term, done.vote);
@@ -312,7 +313,7 @@ impl Raft {
         self.advance();
     }
 
-    /// The next message that may leave, and to whom.
+    /// Returns the next message that can be sent, with its receiver.
     pub fn next_message(&mut self) -> Option<(usize, RaftMessage)> {
         let (generation, ..) = self.held.front()?;
         if *generation > self.durable {
@@ -382,14 +383,15 @@ impl Raft {
         let Role::Leader { next, .. } = &mut self.role else { return };
         let from = next[voter].min(self.log.len());
         let entries: Vec<Entry> = self.log[from..].iter().take(BATCH).cloned().collect();
-        // What is on its way need not be sent again, unless the follower says that it lacks it.
+        // In-flight entries are resent only if the follower reports them missing.
         next[voter] = from + entries.len();
         let before = from.checked_sub(1).map_or(0, |at| self.log[at].term);
         let message = RaftMessage::Append { term: self.term, from, before, entries, commit: self.commit };
         self.say(voter, message);
     }
 
-    /// Takes a leader's entries. Gives up to where the log is the leader's, or where the leader should try.
+    /// Appends a leader's entries. Returns the index up to which the log matches, or the index at which the leader
+    /// should retry.
     fn take(&mut self, from: usize, before: u32, entries: Vec<Entry>, commit: usize) -> Result<usize, usize> {
         if from > self.log.len() {
             return Err(self.log.len());
@@ -414,7 +416,7 @@ impl Raft {
         Ok(end)
     }
 
-    /// Commits what a majority has on its disks, by entries of this term only.
+    /// Commits the entries that a majority has synced. Only an entry of the current term advances the commit index.
     fn advance(&mut self) {
         let Role::Leader { matched, .. } = &mut self.role else { return };
         matched[self.me] =

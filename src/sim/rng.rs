@@ -1,11 +1,11 @@
-//! The one source of chance: xoshiro256**, seeded through SplitMix64. The same seed gives the same run on every machine.
+//! The only source of randomness: xoshiro256**, seeded through SplitMix64. A seed gives the same run on every machine.
 
-/// A generator of numbers that look random and are not.
+/// A deterministic pseudorandom number generator.
 #[derive(Clone, Debug)]
 pub struct Rng([u64; 4]);
 
 impl Rng {
-    /// The generator of a seed.
+    /// Creates a generator from a seed.
     pub fn new(seed: u64) -> Rng {
         let mut state = seed;
         let mut next = || {
@@ -18,7 +18,7 @@ impl Rng {
         Rng([next(), next(), next(), next()])
     }
 
-    /// The next number.
+    /// Returns the next number.
     pub fn next(&mut self) -> u64 {
         let s = &mut self.0;
         let result = s[1].wrapping_mul(5).rotate_left(7).wrapping_mul(9);
@@ -32,27 +32,27 @@ impl Rng {
         result
     }
 
-    /// A number below `n`; 0 if `n` is 0.
+    /// Returns a number below `n`, or 0 if `n` is 0.
     pub fn below(&mut self, n: u64) -> u64 {
         ((u128::from(self.next()) * u128::from(n)) >> 64) as u64
     }
 
-    /// A number from `from` up to, and without, `to`.
+    /// Returns a number in `from..to`.
     pub fn between(&mut self, from: u64, to: u64) -> u64 {
         from + self.below(to.saturating_sub(from))
     }
 
-    /// `true` in `percent` of a hundred cases.
+    /// Returns `true` with a probability of `percent`.
     pub fn chance(&mut self, percent: u32) -> bool {
         self.below(100) < u64::from(percent)
     }
 
-    /// An index into a list of `n`.
+    /// Returns an index into a list of length `n`.
     pub fn index(&mut self, n: usize) -> usize {
         self.below(n as u64) as usize
     }
 
-    /// One of `items`, if there are any.
+    /// Returns a random item, or `None` if there are none.
     pub fn pick<'a, T>(&mut self, items: &'a [T]) -> Option<&'a T> {
         items.get(self.index(items.len()))
     }
@@ -63,7 +63,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_seed_gives_one_sequence_and_another_seed_another() {
+    fn sequence_depends_only_on_the_seed() {
         let draw = |seed| {
             let mut rng = Rng::new(seed);
             (0..4).map(|_| rng.next()).collect::<Vec<_>>()

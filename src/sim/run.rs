@@ -1,5 +1,5 @@
-//! One seed from its first event to its verdict: the cluster starts, faults come, everything heals, and then it must be
-//! whole again in time, and have lost nothing.
+//! Runs one seed: starts the cluster, injects faults, ends them, and checks that the cluster recovers in time without
+//! losing data.
 
 use std::collections::BTreeMap;
 
@@ -15,36 +15,36 @@ use super::rng::Rng;
 use super::time::{MS, Micros, SECOND};
 use super::world::{Plan, World};
 
-/// What to run.
+/// Options of a run.
 #[derive(Clone, Copy, Debug)]
 pub struct Options {
     /// The seed.
     pub seed: u64,
-    /// Faults.
+    /// Number of faults to inject.
     pub steps: u64,
     /// Whether every event is printed to stderr.
     pub trace: bool,
-    /// What is planted.
+    /// The injected bug.
     pub(crate) bug: Bug,
 }
 
 impl Options {
-    /// A run of a seed with so many faults.
+    /// Creates options for a seed and a number of faults.
     pub const fn new(seed: u64, steps: u64) -> Options {
         Options { seed, steps, trace: false, bug: Bug::None }
     }
 }
 
-/// What came of a seed.
+/// The result of running a seed.
 #[derive(Clone, Debug, PartialEq, Serialize)]
 pub struct SeedReport {
     /// The seed.
     pub seed: u64,
-    /// Brokers, and whether the controllers run among them.
+    /// Number of brokers.
     pub brokers: usize,
     /// Whether the controllers are in the brokers' processes.
     pub combined: bool,
-    /// Partitions.
+    /// Number of partitions.
     pub partitions: usize,
     /// Events handled.
     pub events: u64,
@@ -54,17 +54,17 @@ pub struct SeedReport {
     pub steps: u64,
     /// Faults by kind.
     pub faults: BTreeMap<&'static str, u64>,
-    /// Messages lost, by chance and by cuts.
+    /// Messages lost at random or to network partitions.
     pub messages_lost: u64,
     /// Messages that arrived twice.
     pub messages_copied: u64,
     /// Messages held back or slowed down.
     pub messages_delayed: u64,
-    /// Batches that power cuts and wipes took from logs.
+    /// Batches lost to power cuts and wipes.
     pub batches_lost: u64,
-    /// Terms of partitions' leaders.
+    /// Number of partition leader epochs.
     pub leader_epochs: usize,
-    /// Terms of controllers.
+    /// Number of controller epochs.
     pub controller_epochs: usize,
     /// Records sent.
     pub sends: usize,
@@ -74,22 +74,22 @@ pub struct SeedReport {
     pub consumed: u64,
     /// Records committed.
     pub committed: usize,
-    /// Rules that do not hold.
+    /// Violated invariants.
     pub broken: Vec<Broken>,
     /// Anomalies in the history.
     pub findings: Vec<Finding>,
-    /// Equal for two runs with the same events.
+    /// A hash of the events, equal for identical runs.
     pub fingerprint: String,
 }
 
 impl SeedReport {
-    /// Whether everything holds.
+    /// Returns whether there are no violations and no anomalies.
     pub fn holds(&self) -> bool {
         self.broken.is_empty() && self.findings.is_empty()
     }
 }
 
-/// Runs a seed. Gives what came of it, and what its clients did and saw.
+/// Runs a seed, and returns its report and the clients' history.
 pub fn run_seed(options: Options) -> (SeedReport, History) {
     let (steps, world, nemesis) = simulate(options);
     report(options.seed, steps, world, &nemesis)
@@ -120,7 +120,7 @@ pub(super) fn simulate(options: Options) -> (u64, World, Nemesis) {
     (steps, world, nemesis)
 }
 
-/// Waits until the topic is there and whole.
+/// Waits until the topic exists and is fully replicated.
 fn start(world: &mut World) -> bool {
     let deadline = 30 * SECOND;
     while world.now < deadline {
@@ -132,11 +132,11 @@ fn start(world: &mut World) -> bool {
         }
     }
     let what = what_lacks(world).unwrap_or_default();
-    world.oracle.broken("a cluster starts", format!("after {} s {what}", deadline / SECOND));
+    world.oracle.broken("a cluster starts", format!("after {} s, {what}", deadline / SECOND));
     false
 }
 
-/// Looks at every log once all is quiet.
+/// Checks every log once the cluster is idle.
 fn look_through(world: &mut World) {
     let topic = world.newest_image().topic(super::controller::TOPIC).cloned();
     let mut found = Vec::new();
@@ -162,7 +162,7 @@ fn look_through(world: &mut World) {
 
 fn report(seed: u64, steps: u64, mut world: World, nemesis: &Nemesis) -> (SeedReport, History) {
     let broken = world.oracle.take();
-    // A run that stopped at a broken rule has no final read, and its history proves nothing more. An unclean election may
+    // A run that stopped at a violation has no final read, so its history proves nothing more. An unclean election may
     // lose acknowledged records.
     let is_checked = broken.is_empty() && world.oracle.elections.unclean == 0;
     let judged = if is_checked { check(&world.history) } else { Ok(super::check::Report::default()) };

@@ -1,4 +1,4 @@
-//! Seeds replay, hold, and find what is planted.
+//! Tests that seeds replay exactly, pass without bugs, and detect injected bugs.
 
 use super::bug::Bug;
 use super::controller::TOPIC;
@@ -17,14 +17,14 @@ fn run(seed: u64, steps: u64, bug: Bug) -> SeedReport {
 }
 
 #[test]
-fn a_seed_replays_exactly_and_another_is_another_run() {
+fn seed_replays_exactly_and_seeds_differ() {
     let (first, second) = (run_seed(Options::new(3, 60)), run_seed(Options::new(3, 60)));
     assert_eq!(first, second);
     assert_ne!(run(4, 60, Bug::None).fingerprint, first.0.fingerprint);
 }
 
 #[test]
-fn seeds_hold_and_their_faults_hit() {
+fn seeds_pass_and_inject_every_kind_of_fault() {
     let mut total = std::collections::BTreeMap::new();
     let (mut lost, mut copied, mut delayed, mut batches) = (0, 0, 0, 0);
     for seed in 0..20 {
@@ -40,7 +40,7 @@ fn seeds_hold_and_their_faults_hit() {
         batches += report.batches_lost;
     }
     for (kind, count) in total {
-        assert!(count > 0, "no {kind} in all seeds");
+        assert!(count > 0, "no seed injected {kind}");
     }
     assert!(lost > 0 && copied > 0 && delayed > 0 && batches > 0, "{lost} {copied} {delayed} {batches}");
 }
@@ -79,13 +79,13 @@ fn a_broker_that_lost_its_log_in_the_elr_and_was_unregistered_is_not_eligible_wh
     assert!(converges(&mut world), "{:?}", world.oracle.take());
 }
 
-/// The first of some seeds that catches a planted bug.
+/// Returns the report of the first seed that detects an injected bug.
 #[track_caller]
 fn caught(bug: Bug, seeds: std::ops::Range<u64>, steps: u64) -> SeedReport {
     let found = seeds.clone().map(|seed| run(seed, steps, bug)).find(|report| !report.holds());
     let report = found.unwrap_or_else(|| panic!("{bug:?} is not caught by seeds {seeds:?}"));
     let again = run(report.seed, steps, bug);
-    assert_eq!(report, again, "what is caught replays");
+    assert_eq!(report, again, "a failing seed replays exactly");
     println!("{bug:?} is caught by seed {}: {:?} {:?}", report.seed, report.broken, report.findings);
     report
 }
@@ -96,19 +96,19 @@ fn truncation_to_the_high_watermark_is_caught() {
 }
 
 #[test]
-fn an_answer_before_the_commit_is_caught() {
+fn ack_before_commit_is_caught() {
     let report = caught(Bug::AnswerBeforeCommit, 0..5, 50);
     assert_eq!(report.broken[0].rule, "what is acknowledged is committed");
 }
 
 #[test]
-fn a_new_leader_that_tells_of_an_end_before_it_knows_is_caught() {
+fn end_offset_reported_too_early_by_a_new_leader_is_caught() {
     let report = caught(Bug::EndNotKnown, 0..60, 150);
     assert_eq!(report.broken[0].rule, "the end that clients are told never goes back");
 }
 
 #[test]
-fn a_start_that_forgets_where_an_empty_log_ended_is_caught() {
+fn lost_end_offset_of_an_empty_log_is_caught() {
     let report = caught(Bug::EndForgotten, 0..20, 100);
     assert_eq!(report.broken[0].rule, "an offset never goes back");
 }
@@ -119,17 +119,17 @@ fn a_leader_that_appends_duplicates_is_caught() {
 }
 
 #[test]
-fn a_controller_that_answers_before_the_commit_is_caught() {
+fn controller_response_before_commit_is_caught() {
     caught(Bug::ControllerAnswersEarly, 0..120, 150);
 }
 
 #[test]
-fn a_clean_shutdown_that_was_none_is_caught() {
+fn false_clean_shutdown_is_caught() {
     caught(Bug::TrustedShutdown, 0..120, 150);
 }
 
 #[test]
-fn a_controller_that_takes_stale_alterations_of_the_in_sync_set_is_caught() {
+fn controller_that_accepts_stale_isr_changes_is_caught() {
     let report = caught(Bug::NoEpochCheck, 500..2000, 150);
     let sound = run(report.seed, 150, Bug::None);
     assert!(sound.holds(), "seed {}: {:#?} {:#?}", report.seed, sound.broken, sound.findings);

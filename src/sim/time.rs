@@ -1,4 +1,4 @@
-//! Simulated time, and the protocol's timeouts scaled down so that a minute of it sees many elections.
+//! Simulated time and protocol timeouts. The timeouts are scaled down so that many elections fit into a minute.
 
 /// Microseconds since the run began.
 pub type Micros = u64;
@@ -8,12 +8,12 @@ pub const MS: Micros = 1000;
 /// One second.
 pub const SECOND: Micros = 1000 * MS;
 
-/// What wall clocks show when a run begins, in milliseconds.
+/// Wall clock time at the start of a run, in milliseconds.
 pub const WALL_START_MS: i64 = 1_700_000_000_000;
 
-/// `controller.quorum.election.timeout.ms`, from and to.
+/// Range of `controller.quorum.election.timeout.ms`.
 pub const ELECTION_TIMEOUT: (Micros, Micros) = (500 * MS, 1000 * MS);
-/// How often a raft leader is heard.
+/// Heartbeat interval of the Raft leader.
 pub const RAFT_HEARTBEAT: Micros = 100 * MS;
 /// `broker.session.timeout.ms`.
 pub const BROKER_SESSION_MS: i64 = 3000;
@@ -25,17 +25,17 @@ pub const LAG_MAX_MS: i64 = 2000;
 pub const FETCH_WAIT: Micros = 400 * MS;
 /// `replica.fetch.backoff.ms`.
 pub const FETCH_BACKOFF_MS: i64 = 200;
-/// How long any request waits for its answer.
+/// Timeout of every request.
 pub const REQUEST_TIMEOUT: Micros = 1500 * MS;
 /// `delivery.timeout.ms` of producers.
 pub const DELIVERY_TIMEOUT: Micros = 8 * SECOND;
-/// How often brokers look at what is due.
+/// Tick interval of brokers.
 pub const BROKER_TICK: Micros = 40 * MS;
-/// How often controllers do.
+/// Tick interval of controllers.
 pub const CONTROLLER_TICK: Micros = 50 * MS;
-/// How often clients do.
+/// Tick interval of clients.
 pub const CLIENT_TICK: Micros = 25 * MS;
-/// How often a broker writes its high watermarks down.
+/// Interval between high watermark checkpoints.
 pub const CHECKPOINT: Micros = 2 * SECOND;
-/// How long the cluster may take to be whole again after everything healed.
+/// Time that the cluster has to recover after all faults have ended.
 pub const HEALED_WITHIN: Micros = 60 * SECOND;

@@ -1,4 +1,4 @@
-//! The simulated world: machines and processes, one queue of events, and the loop that takes them off it one by one.
+//! The simulated world: machines, processes, the event queue and the event loop.
 
 use super::broker::{Broker, BrokerDisk, read_late};
 use super::bug::Bug;
@@ -16,32 +16,32 @@ use super::rng::Rng;
 use super::time::{BROKER_TICK, CLIENT_TICK, CONTROLLER_TICK, MS, Micros};
 use logbus_model::Offset;
 
-/// What happens.
+/// A scheduled event.
 #[derive(Debug)]
 pub(super) enum Event {
-    /// A message arrives. `life` is the receiver's when it was sent, if it dies with its connection. That the sender is
-    /// gone does not matter: what it sent may wait in the receiver's buffers.
+    /// A message arrives. For a message that is lost with its connection, `life` is the receiver's generation at send
+    /// time. The sender may have stopped, because sent data can wait in the receiver's buffers.
     Deliver { from: Addr, to: Addr, message: Message, life: Option<u32> },
-    /// A process looks at what is due. With the life of its machine.
+    /// A process runs its periodic work. Carries the generation of its machine.
     Tick(Addr, u32),
-    /// A controller's disk is done.
+    /// A controller's disk write completes.
     Wrote(usize, u32),
     /// A machine starts again.
     Start(Machine, u32),
 }
 
-/// A broker that runs, or what it left.
+/// A running broker, or the disk of a stopped one.
 pub(super) enum Slot {
-    /// It runs.
+    /// The broker is running.
     Up(Box<Broker>),
-    /// It does not.
+    /// The broker is stopped.
     Down(Box<BrokerDisk>),
-    /// Between the two, for a moment inside one call.
+    /// A temporary placeholder while the state changes within one call.
     Moving,
 }
 
 impl Slot {
-    /// The broker, if it runs.
+    /// Returns the broker if it is running.
     pub(super) fn broker(&self) -> Option<&Broker> {
         match self {
             Slot::Up(broker) => Some(broker),
@@ -57,20 +57,20 @@ impl Slot {
     }
 }
 
-/// How a process ends.
+/// The way in which a process stops.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Ending {
-    /// In order.
+    /// A clean shutdown.
     Clean,
-    /// `kill -9`: what was written stays.
+    /// `kill -9`: written data survives.
     Killed,
-    /// The power goes: what was not synced may go too.
+    /// A power cut: unsynced data may be lost.
     PowerCut,
     /// The data directory is empty afterwards.
     Wiped,
 }
 
-/// How a world is made.
+/// The parameters of a world.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Plan {
     pub topology: Topology,
@@ -85,7 +85,7 @@ pub(super) struct Plan {
 }
 
 impl Plan {
-    /// Draws a plan: three to five brokers, with the controllers among them or beside them.
+    /// Draws a random plan: three to five brokers, with combined or dedicated controllers.
     pub(super) fn draw(rng: &mut Rng, bug: Bug, trace: bool) -> Plan {
         let brokers = *rng.pick(&[3, 3, 3, 4, 5]).unwrap_or(&3);
         let producers = rng.between(1, 4) as usize;
@@ -99,7 +99,7 @@ impl Plan {
     }
 }
 
-/// Everything.
+/// The whole state of a simulation.
 pub(super) struct World {
     pub plan: Plan,
     pub now: Micros,
@@ -116,7 +116,7 @@ pub(super) struct World {
     pub history: History,
     pub events: u64,
     fingerprint: u64,
-    /// Metadata and committed records that were looked at for [`World::look_at_who_may_lead`].
+    /// The metadata offset and number of committed records at the last [`World::check_electable_replicas`].
     looked_at: (Offset, usize),
     incarnations: u64,
     sent: Vec<(Addr, Addr, Message)>,
@@ -139,7 +139,7 @@ macro_rules! ctx {
 }
 
 impl World {
-    /// A world before its first event.
+    /// Creates a world before its first event.
     pub(super) fn new(plan: Plan, mut rng: Rng) -> World {
         let Plan { topology, topic, .. } = plan;
         let mut history = History::new(Setup::default());
@@ -194,12 +194,12 @@ impl World {
         world
     }
 
-    /// A number that two runs share if, and as good as only if, they had the same events.
+    /// Returns a hash of all events so far.
     pub(super) const fn fingerprint(&self) -> u64 {
         self.fingerprint
     }
 
-    /// Lets everything happen until `until`, or until a rule is broken. `false` if one is.
+    /// Processes events until `until`. Stops early and returns `false` if an invariant is violated.
     pub(super) fn run(&mut self, until: Micros) -> bool {
         while let Some((at, event)) = self.queue.pop() {
             if at > until {
@@ -261,10 +261,11 @@ impl World {
         self.look_at_who_may_lead();
     }
 
-    /// Looks at those in sync, once something was committed: records, or who is in sync.
+    /// Checks the ISR and ELR members after records or metadata were committed.
     fn look_at_who_may_lead(&mut self) {
         let newest = self.controllers.iter().map(Controller::image).max_by_key(|image| image.offset());
-        // The one that had committed the most may be down: what the others know is then not what an election goes by.
+        // The controller that committed the most may be down. The others then have stale metadata, which no election
+        // would use.
         let Some(image) = newest.filter(|image| image.offset() >= self.looked_at.0) else { return };
         let seen = (image.offset(), self.oracle.ledger.total());
         if std::mem::replace(&mut self.looked_at, seen) == seen {
@@ -273,7 +274,7 @@ impl World {
         let Some(topic) = image.topic(super::controller::TOPIC) else { return };
         for (part, partition) in topic.iter() {
             for id in partition.isr.iter().chain(partition.elr()) {
-                // Of a broker that the metadata knows in another life, or as fenced, nothing is asked: it will not lead.
+                // Skip a broker that is fenced or registered with another epoch, because it cannot be elected.
                 let epoch = image.broker(*id).filter(|broker| broker.is_active()).map(|broker| broker.epoch);
                 let Some(place) = super::message::broker_at(*id) else { continue };
                 if let Some(broker) = self.brokers[place].broker().filter(|broker| Some(broker.epoch()) == epoch) {
@@ -356,7 +357,7 @@ impl World {
         self.queue.push(self.now + after, Event::Tick(addr, life));
     }
 
-    /// Begins to write what a controller wants on its disk.
+    /// Starts a controller's pending disk write.
     fn write(&mut self, place: usize) {
         let machine = self.plan.topology.machine(Addr::Controller(place));
         if self.controllers[place].begin_write() {
@@ -376,7 +377,7 @@ impl World {
             let (class, life) = (message.class(), self.machines[target].life);
             let [first, copy] = self.network.send((machine, target), class, life, self.now, &mut self.rng);
             if let Some(at) = copy {
-                // The copy is a proxy's: it belongs to no connection.
+                // The duplicate comes from a proxy, so it is not tied to a connection.
                 self.queue.push(at, Event::Deliver { from, to, message: message.clone(), life: None });
             }
             if let Some(at) = first {
@@ -387,7 +388,7 @@ impl World {
         self.sent = sent;
     }
 
-    /// Ends the processes of a machine, to start again at `again`. Gives how many batches of records are gone.
+    /// Stops a machine's processes and schedules their restart at `restart_at`. Returns the number of lost batches.
     pub(super) fn end(&mut self, machine: Machine, how: Ending, again: Micros) -> usize {
         let mut lost = 0;
         let state = &mut self.machines[machine];
@@ -464,12 +465,12 @@ impl World {
         changed
     }
 
-    /// Begins the read at the end.
+    /// Starts the final read.
     pub(super) fn begin_audit(&mut self) {
         self.auditor.begin();
     }
 
-    /// The newest committed image that any controller has.
+    /// Returns the latest committed image of any controller.
     pub(super) fn newest_image(&self) -> &logbus_state::metadata::MetadataImage {
         let newest = self.controllers.iter().map(Controller::image).max_by_key(|image| image.offset());
         newest.unwrap_or_else(|| self.controllers[0].image())

@@ -1,4 +1,4 @@
-//! How a broker fetches from the leaders of the partitions that it follows.
+//! The follower side of a simulated broker: fetching from partition leaders.
 
 use super::super::context::Ctx;
 use super::super::message::{Addr, Message, PartIndex, ReplicaGot, ReplicaWant, broker_at};
@@ -8,7 +8,7 @@ use logbus_model::{ErrorCode, LeaderEpoch, Offset};
 use logbus_state::replication::{Action, AppendFailure, FetchAnswer, Want};
 
 impl Broker {
-    /// Asks one leader for all that is wanted from it, unless a request is under way.
+    /// Sends the requests for all partitions that are followed from one leader, unless a fetch is in flight.
     pub(super) fn fetch_from(&mut self, leader: usize, ctx: &mut Ctx<'_>) {
         if leader == self.place || !self.opened {
             return;
@@ -83,13 +83,13 @@ impl Broker {
 }
 
 impl super::Replica {
-    /// The place of the leader that is followed.
+    /// Returns the index of the leader that this replica follows.
     pub(super) fn follows(&self) -> Option<usize> {
         let state = self.state.as_ref().filter(|_| self.follower.is_some())?;
         broker_at(state.assignment().leader)
     }
 
-    /// Takes a leader's answer.
+    /// Applies a leader's fetch response.
     fn take(&mut self, got: &ReplicaGot, place: usize, ctx: &mut Ctx<'_>) {
         let (Some(follower), Some(state)) = (&mut self.follower, &mut self.state) else { return };
         let answer = FetchAnswer { error: got.error, diverging: got.diverging };
@@ -103,7 +103,8 @@ impl super::Replica {
                 }
                 let before = state.high_watermark();
                 let moved = state.follow(got.high_watermark, self.log.end());
-                // In one step with it: what the leader does not have any more, nobody compared and nobody may read.
+                // Advance the log start in the same step: records that the leader has deleted were never compared with
+                // its log, so they must not be readable.
                 self.log.delete_below(got.log_start.min(state.high_watermark()));
                 if moved {
                     ctx.oracle.ledger.followed(self.part, place, before, state.high_watermark(), &self.log);
@@ -114,7 +115,7 @@ impl super::Replica {
         }
     }
 
-    /// Cuts the log as the machine asks.
+    /// Truncates the log as the state machine requests.
     fn cut(&mut self, action: Action) {
         let (Some(follower), Some(state)) = (&mut self.follower, &mut self.state) else { return };
         match action {
@@ -127,5 +128,5 @@ impl super::Replica {
     }
 }
 
-/// Pauses shorter than a broker's tick end with it.
+/// A backoff shorter than a broker tick would last until the next tick.
 const _: () = assert!(super::super::time::BROKER_TICK <= FETCH_BACKOFF_MS as u64 * MS);

@@ -1,4 +1,4 @@
-//! Registration, heartbeats, metadata, and proposals for in-sync sets: a broker's talk with the controller.
+//! A broker's requests to the controller: registration, heartbeats, metadata fetches and ISR changes.
 
 use std::collections::BTreeMap;
 
@@ -18,7 +18,7 @@ use logbus_wire::messages::alter_partition::{
 };
 
 impl Broker {
-    /// Registers, says that it is alive, and follows the metadata log.
+    /// Registers, sends heartbeats and fetches the metadata log.
     pub(super) fn keep_in_touch(&mut self, ctx: &mut Ctx<'_>) {
         let late = |asked: &Option<super::Asked>| asked.is_some_and(|asked| asked.until <= ctx.now);
         if late(&self.registering) || late(&self.beating) || late(&self.observing) || late(&self.altering) {
@@ -58,7 +58,7 @@ impl Broker {
         ctx.send(self.me, Addr::Controller(self.controller), message);
     }
 
-    /// Another controller may know better.
+    /// Switches to the next controller after a NOT_CONTROLLER error.
     fn refused_by_controller(&mut self, from: Addr, code: ErrorCode) {
         if code == ErrorCode::NotController && from == Addr::Controller(self.controller) {
             self.controller = (self.controller + 1) % self.topology.controllers;
@@ -92,7 +92,7 @@ impl Broker {
             Ok(answer) => {
                 self.may_stop |= self.stopping && answer.should_shut_down;
                 if answer.fenced && !self.stopping {
-                    // It may be let in as soon as it has caught up: no need to wait a whole interval.
+                    // The broker can be unfenced as soon as it has caught up, so do not wait a whole interval.
                     self.beat_at = ctx.now + 50 * MS;
                 }
             }
@@ -100,7 +100,7 @@ impl Broker {
         }
     }
 
-    /// Takes records of the metadata log.
+    /// Applies records from the metadata log.
     pub(super) fn observed(
         &mut self,
         id: u64,
@@ -153,7 +153,7 @@ impl Broker {
         self.tell_controller(Message::MetadataFetch { id: asked.id, from }, ctx);
     }
 
-    /// Opens the partitions, once the metadata has come to this life's registration: what it said before is of the past.
+    /// Opens the partitions once the metadata includes this incarnation's registration. Earlier metadata is stale.
     fn open(&mut self, ctx: &mut Ctx<'_>) {
         let known = self.image.broker(self.id).is_some_and(|broker| broker.epoch == self.epoch);
         if self.opened || self.epoch < 0 || !known {
@@ -201,7 +201,7 @@ impl Broker {
         self.wake_all(ctx);
     }
 
-    /// Takes replicas out of in-sync sets that lag.
+    /// Proposes removing lagging replicas from the ISRs.
     pub(super) fn shrink(&mut self, ctx: &mut Ctx<'_>) {
         if ctx.now < self.shrink_at {
             return;
@@ -216,7 +216,7 @@ impl Broker {
         }
     }
 
-    /// Sends the proposals that wait.
+    /// Sends the queued ISR proposals.
     pub(super) fn propose(&mut self, ctx: &mut Ctx<'_>) {
         if self.altering.is_some() || self.epoch < 0 {
             return;
@@ -270,7 +270,7 @@ impl Broker {
         self.propose(ctx);
     }
 
-    /// Leader and term of each partition, as the metadata says.
+    /// Returns the leader and leader epoch of each partition, according to the metadata.
     pub(super) fn leaders(&self) -> Vec<(Option<usize>, LeaderEpoch)> {
         let topic = self.image.topic(super::super::controller::TOPIC);
         let partitions = topic.into_iter().flat_map(|topic| topic.partitions.iter());

@@ -1,4 +1,4 @@
-//! One partition on one broker: its log, and the machine of its leader's or follower's side.
+//! A partition replica: its log and its leader or follower state machine.
 
 use super::super::context::Ctx;
 use super::super::log::{Batch, SimLog};
@@ -27,13 +27,13 @@ struct PendingProduce {
 pub struct Replica {
     pub(super) part: PartIndex,
     pub(super) log: SimLog,
-    /// `None` until the metadata says that this broker holds it.
+    /// `None` until the metadata assigns the partition to this broker.
     pub(super) state: Option<PartitionState>,
-    /// While it follows.
+    /// Set while the replica is a follower.
     pub(super) follower: Option<FollowerState>,
-    /// A question about the leader's log that is under way.
+    /// The in-flight ListOffsets request to the leader.
     pub(super) locating: Option<Asked>,
-    /// High watermarks that followers were told in this term, by their place.
+    /// The high watermark last sent to each follower in this leader epoch, by follower index.
     told: Vec<Offset>,
     pending: Vec<PendingProduce>,
 }
@@ -51,30 +51,29 @@ impl Replica {
         self.log.sync();
     }
 
-    /// Its log.
     pub const fn log(&self) -> &SimLog {
         &self.log
     }
 
-    /// Retention takes all that is committed.
+    /// Deletes all committed records, as retention would.
     pub(super) fn expire(&mut self) {
         if let Some(high_watermark) = self.high_watermark() {
             self.log.delete_below(high_watermark);
         }
     }
 
-    /// Its high watermark, once it is placed.
+    /// Returns the high watermark, once the replica is assigned.
     pub fn high_watermark(&self) -> Option<Offset> {
         self.state.as_ref().map(PartitionState::high_watermark)
     }
 
-    /// The term in which this broker leads it, if it does.
+    /// Returns the leader epoch if this replica is the leader.
     pub fn leads_in(&self) -> Option<LeaderEpoch> {
         let state = self.state.as_ref().filter(|state| state.is_leader())?;
         Some(state.assignment().leader_epoch)
     }
 
-    /// Whether, where it leads, every replica is in sync and everything is committed.
+    /// Returns whether the replica is idle. For a leader, every replica must be in sync and every record committed.
     pub fn is_settled(&self) -> bool {
         self.state.as_ref().is_none_or(|state| {
             let assignment = state.assignment();
@@ -83,14 +82,14 @@ impl Replica {
         })
     }
 
-    /// The machine, if this broker leads and the asker is in the same term.
+    /// Returns the partition state if this replica is the leader and `epoch` is its leader epoch.
     pub(super) fn leading(&self, epoch: LeaderEpoch) -> Result<&PartitionState, ErrorCode> {
         let state = self.state.as_ref().ok_or(ErrorCode::NotLeaderOrFollower)?;
         state.check_leader(epoch)?;
         Ok(state)
     }
 
-    /// Takes the controller's word.
+    /// Applies an assignment from the controller.
     pub(super) fn assign(
         &mut self,
         me: BrokerId,
@@ -126,7 +125,7 @@ impl Replica {
                 self.log.begin_epoch(epoch);
                 (self.follower, self.locating) = (None, None);
                 self.told.clear();
-                // Those that wait from an earlier leadership may be committed yet; their clients ask again.
+                // Records from an earlier leader epoch may still be committed. Their producers retry.
                 self.refuse_pending(me, ctx);
             }
             Assigned::Follows => {
@@ -145,7 +144,7 @@ impl Replica {
         self.advance(place, rules, ctx);
     }
 
-    /// Goes away with its log: the partition has moved to other brokers.
+    /// Deletes the replica and its log after the partition was reassigned to other brokers.
     pub(super) fn leave(&mut self, me: BrokerId, ctx: &mut Ctx<'_>) {
         self.refuse_pending(me, ctx);
         *self = Replica::new(self.part, SimLog::default());
@@ -159,7 +158,7 @@ impl Replica {
         }
     }
 
-    /// Moves the high watermark as far as it may go. Whether it moved.
+    /// Advances the high watermark as far as possible. Returns whether it changed.
     pub(super) fn advance(&mut self, place: usize, rules: IsrRules, ctx: &mut Ctx<'_>) -> bool {
         let Some(state) = &mut self.state else { return false };
         let before = state.high_watermark();
@@ -170,7 +169,7 @@ impl Replica {
         true
     }
 
-    /// The leader's high watermark moved: answers who waited for it.
+    /// Completes the produce requests that the new high watermark covers.
     fn moved(&mut self, before: Offset, place: usize, rules: IsrRules, ctx: &mut Ctx<'_>) {
         let Some(state) = &self.state else { return };
         let high_watermark = state.high_watermark();
@@ -188,7 +187,7 @@ impl Replica {
         });
     }
 
-    /// Judges and appends a producer's batch. Gives the answer, if it is known already.
+    /// Validates and appends a producer's batch. Returns the result if it is already known.
     pub(super) fn produce(
         &mut self,
         from: Addr,
@@ -221,7 +220,7 @@ impl Replica {
         None
     }
 
-    /// Notes a follower's fetch whose epoch and offset are good.
+    /// Records a follower's fetch whose epoch and offset are valid.
     pub(super) fn follower_fetched(
         &mut self,
         fetch: &FollowerFetch,
@@ -240,7 +239,7 @@ impl Replica {
         Ok(fetched)
     }
 
-    /// Takes the controller's answer to a proposal. `true` if it is to be sent again.
+    /// Applies the controller's response to an ISR proposal. Returns whether to retry it.
     pub(super) fn altered(
         &mut self,
         sent: &IsrProposal,
@@ -260,12 +259,12 @@ impl Replica {
         }
     }
 
-    /// Whether a follower is to be told a newer high watermark than it was.
+    /// Returns whether the high watermark is higher than the one last sent to a follower.
     pub(super) fn has_news(&self, follower: usize, high_watermark: Offset) -> bool {
         self.told.get(follower).copied().unwrap_or(Offset::NONE) < high_watermark
     }
 
-    /// Notes what a follower is told.
+    /// Records the high watermark sent to a follower.
     pub(super) fn tell(&mut self, follower: usize, high_watermark: Offset) {
         if self.told.len() <= follower {
             self.told.resize(follower + 1, Offset::NONE);

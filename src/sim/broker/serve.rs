@@ -1,4 +1,4 @@
-//! What a leader answers: to producers, to consumers, and to followers.
+//! The leader side of a simulated broker: requests from producers, consumers and followers.
 
 use super::super::bug::Bug;
 use super::super::context::Ctx;
@@ -9,7 +9,7 @@ use super::{Broker, HeldFetch};
 use logbus_model::{BrokerId, ErrorCode, LeaderEpoch, Offset};
 use logbus_state::partition::FollowerFetch;
 
-/// Batches of one partition in the answer to a follower.
+/// Maximum number of batches per partition in a response to a follower.
 const REPLICA_BATCHES: usize = 40;
 
 impl Broker {
@@ -49,7 +49,8 @@ impl Broker {
         Ok(if end { replica.log.end() } else { replica.log.start() })
     }
 
-    /// How far a consumer may read: a new leader does not know yet how much of what it took over is committed (KIP-207).
+    /// Returns the end offset for consumers. Fails on a new leader that does not know yet how much of its log is
+    /// committed (KIP-207).
     pub(super) fn readable_end(&self, part: PartIndex, epoch: LeaderEpoch, bug: Bug) -> Result<Offset, ErrorCode> {
         let state = self.replicas[part].leading(epoch)?;
         if state.knows_high_watermark() || bug.tells_unknown_ends() {
@@ -127,17 +128,17 @@ impl Broker {
         ctx.send(self.me, held.from, Message::ReplicaFetched { id: held.id, got });
     }
 
-    /// Answers the followers that wait for news of a partition.
+    /// Tries to complete the delayed fetches of a partition.
     fn wake(&mut self, part: PartIndex, ctx: &mut Ctx<'_>) {
         self.wake_if(|held| held.wants.iter().any(|want| want.part == part), ctx);
     }
 
-    /// Looks at all followers that wait.
+    /// Tries to complete all delayed fetches.
     pub(super) fn wake_all(&mut self, ctx: &mut Ctx<'_>) {
         self.wake_if(|_| true, ctx);
     }
 
-    /// Answers the followers that waited long enough.
+    /// Completes the delayed fetches that have timed out.
     pub(super) fn let_held_go(&mut self, ctx: &mut Ctx<'_>) {
         let now = ctx.now;
         self.wake_if(|held| held.until <= now, ctx);
@@ -157,8 +158,8 @@ impl Broker {
     }
 }
 
-/// Reads the records of an answer to a follower as late as possible. What a leader promised is a range of its file: if it
-/// lost the partition meanwhile and cut its log, something else may stand there by now.
+/// Rereads the records of a fetch response at delivery time. A real response refers to a range of the leader's file,
+/// which can contain other records if the broker has since lost leadership and truncated its log.
 pub fn read_late(leader: &Broker, got: &mut [ReplicaGot]) {
     for ReplicaGot { part, batches, .. } in got {
         let Some(first) = batches.first().map(|batch| batch.header.base_offset) else { continue };
@@ -173,16 +174,17 @@ pub fn read_late(leader: &Broker, got: &mut [ReplicaGot]) {
 /// How a follower's position relates to a leader's log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Fit {
-    /// The leader has all that stands before it.
+    /// The leader has all records before the position.
     Follows,
-    /// The logs part before it.
+    /// The logs diverge before the position.
     Diverges(LeaderEpoch, Offset),
-    /// The leader cannot tell.
+    /// The leader rejects the position.
     Refused(ErrorCode),
 }
 
 impl super::Replica {
-    /// Judges a follower's position (`Partition.readRecords`). `blind` leaves out what KIP-101 and KIP-595 brought.
+    /// Validates a follower's position (`Partition.readRecords`). `skip_epoch_check` omits the divergence check of
+    /// KIP-101 and KIP-595.
     pub(super) fn fit(&self, want: &ReplicaWant, blind: bool) -> Fit {
         let position = &want.position;
         if let Err(code) = self.leading(position.leader_epoch) {

@@ -1,5 +1,5 @@
-//! A5 (G1a): a record was read although its send failed, or although its transaction was aborted and readers asked for
-//! committed transactions only.
+//! A5 (G1a): a record was read although its send failed, or a read_committed consumer read a record of an aborted
+//! transaction.
 
 use super::super::history::Isolation;
 use super::book::{Book, Fate};
@@ -14,9 +14,9 @@ pub(super) fn find(book: &Book<'_>, found: &mut Vec<Finding>) {
         }
         let Some(at) = book.sightings_of(sent.value).first() else { continue };
         let sighting = &book.sightings[*at as usize];
-        let why = aborted.map_or_else(|| "failed".to_owned(), |txn| format!("is of the aborted transaction {txn}"));
+        let why = aborted.map_or_else(|| "failed".to_owned(), |txn| format!("belongs to aborted transaction {txn}"));
         let (name, reader) = (book.name(sent), book.reader(sighting));
-        let what = format!("{name} {why}, and {reader} read it at offset {}", sighting.seen.offset);
+        let what = format!("{name} {why}, but {reader} read it at offset {}", sighting.seen.offset);
         let entries: Vec<usize> = [sent.outcome, Some(sighting.entry)].into_iter().flatten().collect();
         found.push(book.finding(Anomaly::AbortedRead, sighting.part, what, &entries));
     }

@@ -1,18 +1,18 @@
-//! A history sorted out: what became of each send, what each reader saw where, and what lies at each offset.
+//! An index of a history: the outcome of each send, and the records that each reader saw at each offset.
 
 use std::collections::BTreeMap;
 
 use super::super::history::{Client, Event, History, HistoryError, Isolation, Part, Seen};
 use super::{Anomaly, Finding, Report};
 
-/// What became of a send.
+/// The outcome of a send.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Fate {
-    /// It happened.
+    /// The record was written.
     Acked,
-    /// It did not happen.
+    /// The record was not written.
     Failed,
-    /// Nobody can tell.
+    /// The record may have been written.
     Unknown,
 }
 
@@ -26,9 +26,9 @@ pub(super) struct Sent {
     pub txn: Option<u64>,
     /// The value of the record that it copies.
     pub copy_of: Option<u64>,
-    /// The send's outcome and that of its transaction taken together.
+    /// The combined outcome of the send and its transaction.
     pub fate: Fate,
-    /// Where it was acknowledged.
+    /// The acknowledged offset.
     pub offset: Option<i64>,
     /// Entry of the send.
     pub entry: usize,
@@ -36,23 +36,23 @@ pub(super) struct Sent {
     pub outcome: Option<usize>,
 }
 
-/// One record in one reader's hands.
+/// One record as seen by one reader.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Sighting {
     pub part: Part,
     pub seen: Seen,
     /// Entry of the poll or of the final read.
     pub entry: usize,
-    /// Whether it is of the final read.
+    /// Whether it comes from the final read.
     pub at_end: bool,
 }
 
 /// A transaction.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Txn {
-    /// Entry that asks for the commit.
+    /// Entry that requests the commit.
     pub commit_asked: Option<usize>,
-    /// Whether it was committed, where somebody was told.
+    /// Whether it was committed, if a client learned the outcome.
     pub committed: Option<bool>,
 }
 
@@ -66,7 +66,7 @@ pub(super) struct FinalRead {
 }
 
 impl FinalRead {
-    /// The highest offset read.
+    /// Returns the highest offset read.
     pub fn highest(&self) -> Option<i64> {
         self.records.iter().map(|(seen, _)| seen.offset).max()
     }
@@ -86,7 +86,7 @@ pub(super) struct Session<'a> {
     pub polls: Vec<Poll<'a>>,
 }
 
-/// The history, sorted out.
+/// A history, indexed for the checks.
 #[derive(Debug)]
 pub(super) struct Book<'a> {
     pub history: &'a History,
@@ -96,7 +96,7 @@ pub(super) struct Book<'a> {
     pub txns: BTreeMap<u64, Txn>,
     /// Everything that was read, sorted by partition, offset, value and entry.
     pub sightings: Vec<Sighting>,
-    /// The same, as indexes into `sightings`, sorted by value.
+    /// Indexes into `observations`, sorted by value.
     pub sightings_by_value: Vec<u32>,
     pub finals: BTreeMap<Part, FinalRead>,
     /// By consumer and partition.
@@ -122,11 +122,11 @@ impl<'a> Book<'a> {
                 Event::Send { client, seq, part, value, txn, copy_of } => {
                     let index = book.sends.len();
                     if book.by_value.insert(*value, index).is_some() {
-                        return Err(contradiction(entry, format!("value {value} is sent a second time")));
+                        return Err(contradiction(entry, format!("value {value} is sent twice")));
                     }
                     if by_client.insert((*client, *seq), index).is_some() {
                         let name = history.name_of(*client);
-                        return Err(contradiction(entry, format!("{name} makes its send {seq} a second time")));
+                        return Err(contradiction(entry, format!("{name} has two sends with sequence number {seq}")));
                     }
                     if let Some(txn) = txn {
                         book.txns.entry(*txn).or_default();
@@ -180,7 +180,7 @@ impl<'a> Book<'a> {
                 Event::Ended { txn, committed, .. } => {
                     let known = book.txns.entry(*txn).or_default();
                     if known.committed.is_some_and(|before| before != *committed) {
-                        let what = format!("transaction {txn} is told to be committed and to be aborted");
+                        let what = format!("transaction {txn} is reported as both committed and aborted");
                         return Err(contradiction(entry, what));
                     }
                     known.committed = Some(*committed);
@@ -206,12 +206,12 @@ impl<'a> Book<'a> {
         let Some(&index) = by_client.get(&(client, seq)) else {
             return Err(contradiction(
                 entry,
-                format!("{} is told the outcome of a send {seq} that it did not make", name()),
+                format!("{} has an outcome for send {seq}, which it did not make", name()),
             ));
         };
         let sent = &mut self.sends[index];
         if sent.outcome.is_some() {
-            return Err(contradiction(entry, format!("{} is told a second outcome of its send {seq}", name())));
+            return Err(contradiction(entry, format!("{} has two outcomes for send {seq}", name())));
         }
         (sent.fate, sent.offset, sent.outcome) = (fate, offset, Some(entry));
         Ok(())
@@ -221,7 +221,7 @@ impl<'a> Book<'a> {
         self.sightings.extend(records.iter().map(|seen| Sighting { part, seen: *seen, entry, at_end }));
     }
 
-    /// Puts sightings in order. To be called after each change to them.
+    /// Sorts the observations. Call it after every change to them.
     pub fn sort(&mut self) {
         self.sightings.sort_unstable();
         let sightings = &self.sightings;
@@ -229,7 +229,8 @@ impl<'a> Book<'a> {
         self.sightings_by_value.sort_unstable_by_key(|&at| (sightings[at as usize].seen.value, at));
     }
 
-    /// A transaction that nobody knows the end of is committed if any of it was seen; then all of it must be there.
+    /// Derives the outcomes of transactional sends. A transaction with an unknown outcome counts as committed if any of
+    /// its records was read, and all of them must then be present.
     fn judge_transactions(&mut self) {
         let read_committed = self.history.setup.isolation == Isolation::ReadCommitted;
         let mut shown = Vec::new();
@@ -252,7 +253,7 @@ impl<'a> Book<'a> {
         }
     }
 
-    /// Everywhere that a value was read, as indexes into `sightings`, by partition and offset.
+    /// Returns every read of a value, as indexes into `observations`, sorted by partition and offset.
     pub fn sightings_of(&self, value: u64) -> &[u32] {
         let key = |at: &u32| self.sightings[*at as usize].seen.value;
         let from = self.sightings_by_value.partition_point(|at| key(at) < value);
@@ -260,19 +261,19 @@ impl<'a> Book<'a> {
         &self.sightings_by_value[from..to]
     }
 
-    /// The sightings of one partition, by offset.
+    /// Returns the observations of one partition, sorted by offset.
     pub fn sightings_in(&self, part: Part) -> &[Sighting] {
         let from = self.sightings.partition_point(|s| s.part < part);
         let to = self.sightings.partition_point(|s| s.part <= part);
         &self.sightings[from..to]
     }
 
-    /// The highest offset of a partition that anybody read.
+    /// Returns the highest offset that was read from a partition.
     pub fn highest_read(&self, part: Part) -> Option<i64> {
         self.sightings_in(part).last().map(|s| s.seen.offset)
     }
 
-    /// Who read a sighting, in words.
+    /// Returns the display name of an observation's reader.
     pub fn reader(&self, sighting: &Sighting) -> &str {
         match &self.history.entries()[sighting.entry].event {
             Event::Poll { consumer, .. } => self.history.name_of(*consumer),
@@ -280,12 +281,12 @@ impl<'a> Book<'a> {
         }
     }
 
-    /// A send in words.
+    /// Returns the display name of a send.
     pub fn name(&self, sent: &Sent) -> String {
         format!("value {} (send {} of {})", sent.value, sent.seq, self.history.name_of(sent.client))
     }
 
-    /// A finding in one partition.
+    /// Creates a finding for one partition.
     pub fn finding(&self, anomaly: Anomaly, part: Part, what: String, entries: &[usize]) -> Finding {
         let lines = entries.iter().map(|entry| History::line(*entry)).collect();
         Finding { anomaly, partition: self.history.part_name(part), what, lines }

@@ -1,9 +1,9 @@
-//! A4: one send at two offsets. Legal only without idempotence, where it is counted.
+//! A4: one send at two offsets. Without idempotence, this is allowed and only counted.
 
 use super::book::Book;
 use super::{Anomaly, Finding};
 
-/// Adds what is wrong, and gives the number of duplicates that are allowed.
+/// Adds findings and returns the number of allowed duplicates.
 pub(super) fn find(book: &Book<'_>, found: &mut Vec<Finding>) -> usize {
     let mut allowed = 0;
     for sent in &book.sends {
@@ -16,7 +16,7 @@ pub(super) fn find(book: &Book<'_>, found: &mut Vec<Finding>) -> usize {
             continue;
         }
         let what = format!(
-            "{} is at offset {} of {} for {} and at offset {} of {} for {}",
+            "{} was read at offset {} of {} by {} and at offset {} of {} by {}",
             book.name(sent),
             first.seen.offset,
             book.history.part_name(first.part),

@@ -1,5 +1,5 @@
-//! A1: one offset of one partition held two different records; or a send was acknowledged at an offset at which readers
-//! found another record, or while they found it elsewhere (an offset made up in the answer).
+//! A1: one offset of a partition had two different records, or the offset in an acknowledgement is wrong: readers found
+//! another record there, or found this one elsewhere.
 
 use super::book::{Book, Sighting};
 use super::{Anomaly, Finding};
@@ -9,7 +9,7 @@ pub(super) fn find(book: &Book<'_>, found: &mut Vec<Finding>) {
         let [one, two] = pair else { continue };
         if (one.part, one.seen.offset) == (two.part, two.seen.offset) && one.seen.value != two.seen.value {
             let what = format!(
-                "offset {} held value {} for {} and value {} for {}",
+                "offset {} had value {} for {} but value {} for {}",
                 one.seen.offset,
                 one.seen.value,
                 book.reader(one),

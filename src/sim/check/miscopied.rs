@@ -1,4 +1,4 @@
-//! Exactly once from one topic to the next: each record of a partition that is copied from has one copy at the end.
+//! Exactly-once copying between topics: each record of a source partition has exactly one copy at the end.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -36,7 +36,7 @@ pub(super) fn find(book: &Book<'_>, found: &mut Vec<Finding>) {
     }
 }
 
-/// The record as the final read has it.
+/// Returns a record's observation in the final read.
 fn at_end<'a>(book: &'a Book<'_>, value: u64) -> Option<&'a Sighting> {
     book.sightings_of(value).iter().map(|at| &book.sightings[*at as usize]).find(|sighting| sighting.at_end)
 }

@@ -25,7 +25,7 @@ pub(super) fn find(book: &Book<'_>, found: &mut Vec<Finding>) {
         for pair in read.records.windows(2) {
             let [(one, entry), (two, later)] = pair else { continue };
             if two.offset <= one.offset {
-                let what = format!("the final read gave offset {} after offset {}", two.offset, one.offset);
+                let what = format!("the final read returned offset {} after offset {}", two.offset, one.offset);
                 found.push(book.finding(Anomaly::NonMonotonicPoll, *part, what, &[*entry, *later]));
             }
         }

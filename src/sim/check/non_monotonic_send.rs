@@ -1,4 +1,4 @@
-//! A8: a later send of one idempotent producer lies before an earlier one in the same partition.
+//! A8: a later send of an idempotent producer has a lower offset than an earlier one in the same partition.
 
 use std::collections::BTreeMap;
 

@@ -1,6 +1,8 @@
-//! An offset never goes back: a partition begins and ends no earlier than it did, and what is acknowledged later stands
-//! behind what was acknowledged before. Of records that are still there the other rules tell; this one is for those that
-//! retention took, as groups stand at their offsets all the same.
+//! Offsets never go back: a partition's start and end offsets never decrease, and a record that is acknowledged later
+//! has a higher offset.
+//!
+//! The other checks cover records that still exist. This one covers records that retention has deleted, because
+//! committed group offsets still refer to them.
 
 use std::collections::BTreeMap;
 
@@ -8,10 +10,10 @@ use super::super::history::{Client, Event, Part};
 use super::book::{Book, Fate, Sent};
 use super::{Anomaly, Finding};
 
-/// The highest start and end that somebody told, each with its entry.
+/// The highest start and end offsets reported so far, each with its entry.
 type Highest = [Option<(i64, usize)>; 2];
 
-/// `power_cuts_take`: a power cut of all nodes may take the end of a partition.
+/// With `allow_power_cut_loss`, a power cut of all nodes may lose the end of a partition.
 pub(super) fn find(book: &Book<'_>, power_cuts_take: bool, found: &mut Vec<Finding>) {
     let mut told: BTreeMap<(Client, Part), Highest> = BTreeMap::new();
     let mut cuts = Vec::new();
@@ -27,7 +29,9 @@ pub(super) fn find(book: &Book<'_>, power_cuts_take: bool, found: &mut Vec<Findi
                     let Some(offset) = offset else { continue };
                     if let Some((highest, earlier)) = before.filter(|(highest, _)| offset < *highest) {
                         let by = book.history.name_of(by);
-                        let what = format!("{by} says that it {what} at {offset}, and said {highest} before");
+                        let what = format!(
+                            "{by} reports that the partition {what} at {offset}, but earlier reported {highest}"
+                        );
                         found.push(book.finding(Anomaly::OffsetWentBack, part, what, &[earlier, entry]));
                     }
                     *before = (*before).max(Some((offset, entry)));
@@ -39,7 +43,8 @@ pub(super) fn find(book: &Book<'_>, power_cuts_take: bool, found: &mut Vec<Findi
     given_twice(book, &cuts, found);
 }
 
-/// Looks for a send that began after another one was acknowledged, and stands no further, where both are deleted.
+/// Finds a send that started after another was acknowledged but did not get a higher offset, where both records are
+/// deleted.
 fn given_twice(book: &Book<'_>, cuts: &[usize], found: &mut Vec<Finding>) {
     let mut outcomes: BTreeMap<Part, Vec<(usize, i64, &Sent)>> = BTreeMap::new();
     for sent in book.sends.iter().filter(|sent| sent.fate == Fate::Acked) {
@@ -87,7 +92,7 @@ mod tests {
     }
 
     #[test]
-    fn a_partition_that_begins_or_ends_earlier_than_before_is_found() {
+    fn detects_decreasing_start_or_end_offset() {
         let mut s = Script::new();
         for (by, start, end) in [("leader", 0, 5), ("node 1", 0, 7), ("leader", 3, 5), ("leader", 5, 5)] {
             told(&mut s, by, start, end);
@@ -97,7 +102,7 @@ mod tests {
     }
 
     #[test]
-    fn an_offset_that_is_given_a_second_time_is_found_also_when_its_records_are_deleted() {
+    fn detects_reused_offset_even_if_its_records_are_deleted() {
         let mut s = Script::new();
         s.log(3);
         s.send(3, None);
@@ -110,12 +115,12 @@ mod tests {
         s.send(3, None);
         s.acked(3, 0);
         s.read_at_end(4, &[]);
-        // Here it is one producer that sees it.
+        // Both sends come from one producer, so this is also A8.
         s.holds(&[Anomaly::NonMonotonicSend, Anomaly::OffsetWentBack]);
     }
 
     #[test]
-    fn a_power_cut_of_all_nodes_may_take_the_end_where_that_is_allowed() {
+    fn power_cut_of_all_nodes_may_lose_the_end_if_allowed() {
         let mut s = Script::new();
         told(&mut s, "leader", 0, 5);
         s.power_cut();

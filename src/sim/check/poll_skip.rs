@@ -1,5 +1,5 @@
-//! A6: a consumer without a new assignment jumped over records that are there for others, inside one poll (internal) or
-//! from one poll to the next (external).
+//! A6: a consumer without a new assignment skipped records that other readers saw, inside one poll (internal) or
+//! between two polls (external).
 
 use super::super::history::{Part, Seen};
 use super::book::Book;
@@ -15,7 +15,7 @@ pub(super) fn find(book: &Book<'_>, found: &mut Vec<Finding>) {
                 if let Some((value, offset)) = between(book, *part, before.offset, seen.offset) {
                     let how = if at == 0 { "between two polls" } else { "inside a poll" };
                     let what = format!(
-                        "{} went from offset {} to {} {how}, over value {value} at offset {offset}",
+                        "{} went from offset {} to {} {how}, skipping value {value} at offset {offset}",
                         book.history.name_of(*consumer),
                         before.offset,
                         seen.offset
@@ -27,7 +27,7 @@ pub(super) fn find(book: &Book<'_>, found: &mut Vec<Finding>) {
     }
 }
 
-/// A record that somebody read strictly between two offsets.
+/// Returns a record that any reader saw strictly between two offsets.
 fn between(book: &Book<'_>, part: Part, from: i64, to: i64) -> Option<(u64, i64)> {
     if to <= from + 1 {
         return None;

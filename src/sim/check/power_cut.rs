@@ -1,11 +1,12 @@
-//! What a power cut of all nodes may take where acknowledgements do not wait for the disk: the end of a partition, and of
-//! that only what is young. What stood before a record that is still there must be there too.
+//! Losses that are allowed after a power cut of all nodes, if acknowledgements do not wait for a sync. Only recent
+//! records at the end of a partition may be lost: every record before a surviving one must also survive.
 //!
-//! Whatever is allowed to be gone is taken out of the book before the other rules judge it: the acknowledgement counts as
-//! unknown, and what was read of it as not read.
+//! Allowed losses are removed from the index before the other checks run. The acknowledgement then counts as unknown,
+//! and reads of the record are ignored.
 //!
-//! A producer that misses what it was told begins a new epoch, and sends again what it has no answer for (KIP-360): no
-//! broker can know such a record again. So a send that was under way in a power cut may stand there twice.
+//! A producer whose acknowledged records were lost starts a new epoch and resends its unacknowledged batches (KIP-360),
+//! which brokers cannot recognize as duplicates. A send that was in flight during a power cut may therefore appear
+//! twice.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -13,16 +14,16 @@ use std::time::Duration;
 use super::super::history::{Event, Part};
 use super::book::{Book, Fate};
 
-/// Somebody was told that a record stands at an offset.
+/// An acknowledgement or a read that places a record at an offset.
 struct Witness {
     part: Part,
-    /// Not known of an acknowledgement without one.
+    /// `None` for an acknowledgement without an offset.
     offset: Option<i64>,
     value: u64,
     entry: usize,
 }
 
-/// Takes what power cuts may have taken out of the book. Gives how many records that is.
+/// Removes the records that power cuts were allowed to lose from the index, and returns their number.
 pub(super) fn allow(book: &mut Book<'_>, window: Duration) -> usize {
     let entries = book.history.entries();
     let cuts: Vec<usize> = (0..entries.len()).filter(|entry| entries[*entry].event == Event::PowerCut).collect();
@@ -31,7 +32,7 @@ pub(super) fn allow(book: &mut Book<'_>, window: Duration) -> usize {
     }
     let window = u64::try_from(window.as_micros()).unwrap_or(u64::MAX);
     let (kept, gone): (Vec<Witness>, Vec<Witness>) = witnesses(book).partition(|witness| is_kept(book, witness));
-    // Of each partition the highest offset that a cut left, among those that were known before it.
+    // For each partition and power cut, the highest surviving offset among those known before the cut.
     let mut left: BTreeMap<(Part, usize), i64> = BTreeMap::new();
     for witness in &kept {
         for cut in cuts.iter().filter(|cut| witness.entry < **cut) {
@@ -61,7 +62,7 @@ pub(super) fn allow(book: &mut Book<'_>, window: Duration) -> usize {
     gone.iter().map(|(value, _)| value).collect::<BTreeSet<_>>().len()
 }
 
-/// Leaves the first copy of each send that was under way in a power cut.
+/// Keeps only the first copy of each send that was in flight during a power cut.
 fn forget_copies(book: &mut Book<'_>, cuts: &[usize]) {
     let mut first = BTreeMap::new();
     for at in 0..book.sends.len() {
@@ -79,7 +80,7 @@ fn forget_copies(book: &mut Book<'_>, cuts: &[usize]) {
     book.sort();
 }
 
-/// Every acknowledgement, and every record in a poll.
+/// Returns every acknowledgement and every polled record.
 fn witnesses(book: &Book<'_>) -> impl Iterator<Item = Witness> {
     let acked = book.sends.iter().filter(|sent| sent.fate == Fate::Acked).filter_map(|sent| {
         Some(Witness { part: sent.part, offset: sent.offset, value: sent.value, entry: sent.outcome? })
@@ -93,14 +94,14 @@ fn witnesses(book: &Book<'_>) -> impl Iterator<Item = Witness> {
     acked.chain(polled)
 }
 
-/// Whether the final read has the record where the witness knew it.
+/// Returns whether the final read has the record at the witnessed offset.
 fn is_kept(book: &Book<'_>, witness: &Witness) -> bool {
     let mut at_end = book.sightings_of(witness.value).iter().map(|at| &book.sightings[*at as usize]);
     at_end.any(|s| s.at_end && s.part == witness.part && witness.offset.is_none_or(|offset| offset == s.seen.offset))
 }
 
-/// Whether nothing stands in the place of a lost record, and something behind it. Control records, which nobody is shown,
-/// may stand there where there are transactions.
+/// Returns whether a lost record leaves a gap that is followed by other records. With transactions, a gap is allowed,
+/// because it can be a control record, which consumers never see.
 fn leaves_a_hole(book: &Book<'_>, witness: &Witness) -> bool {
     let (Some(offset), true) = (witness.offset, book.txns.is_empty()) else { return false };
     let records = book.sightings_in(witness.part);
@@ -118,7 +119,7 @@ mod tests {
     const LONG: Duration = Duration::from_secs(60);
 
     #[test]
-    fn the_end_of_a_partition_may_go_with_the_power_and_be_written_over() {
+    fn end_of_a_partition_may_be_lost_and_overwritten() {
         let mut s = Script::new();
         let v = s.log(4);
         s.poll(C, &[(0, v[0]), (1, v[1]), (2, v[2])]);
@@ -130,24 +131,24 @@ mod tests {
         s.read_at_end(0, &[(0, v[0]), (1, v[1]), (2, after)]);
         let report = s.shows(check_unsynced(&s.history, LONG), &[]);
         assert_eq!((report.allowed_losses, report.acked, report.unknown), (2, 3, 2));
-        // Where acknowledgements wait for the disk, all of this is wrong.
+        // If acknowledgements wait for a sync, this history has anomalies.
         let strict = super::super::check(&s.history).unwrap();
         assert!(strict.count(Anomaly::InconsistentOffset) > 0 && strict.count(Anomaly::Unseen) == 1, "{strict:#?}");
     }
 
     #[test]
-    fn what_was_acknowledged_before_the_window_must_be_there() {
+    fn records_acknowledged_before_the_window_must_survive() {
         let mut s = Script::new();
         let v = s.log(3);
         s.power_cut();
         s.read_at_end(0, &[(0, v[0])]);
-        // An event is a microsecond: the last acknowledgement is the one before the cut.
+        // Each event takes one microsecond, and the last acknowledgement is the event before the power cut.
         s.shows(check_unsynced(&s.history, Duration::from_micros(1)), &[Anomaly::Unseen]);
         s.shows(check_unsynced(&s.history, Duration::from_micros(3)), &[]);
     }
 
     #[test]
-    fn a_hole_before_a_record_that_is_still_there_is_a_loss() {
+    fn gap_before_a_surviving_record_is_a_loss() {
         let mut s = Script::new();
         let v = s.log(3);
         s.power_cut();
@@ -156,7 +157,7 @@ mod tests {
     }
 
     #[test]
-    fn a_hole_before_a_record_of_which_nobody_knew_is_a_loss() {
+    fn gap_before_an_unacknowledged_record_is_a_loss() {
         let mut s = Script::new();
         let v = s.log(2);
         let unknown = s.send(2, None);
@@ -166,7 +167,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_lost_after_the_cut_is_lost() {
+    fn loss_after_the_power_cut_is_not_allowed() {
         let mut s = Script::new();
         let v = s.log(1);
         s.power_cut();
@@ -191,7 +192,7 @@ mod tests {
     }
 
     #[test]
-    fn a_send_under_way_in_the_cut_may_be_there_twice() {
+    fn send_in_flight_during_the_power_cut_may_appear_twice() {
         let mut s = Script::new();
         let v = s.log(1);
         let again = s.send(1, None);
@@ -202,7 +203,7 @@ mod tests {
     }
 
     #[test]
-    fn a_cut_excuses_no_duplicate_of_what_was_acknowledged_before() {
+    fn power_cut_does_not_allow_duplicates_of_acknowledged_records() {
         let mut s = Script::new();
         let v = s.log(2);
         s.power_cut();

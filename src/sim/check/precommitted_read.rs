@@ -1,5 +1,5 @@
-//! A9: a reader of committed transactions saw a record before its transaction's commit was even asked for, its own
-//! transaction's reads included.
+//! A9: a read_committed consumer saw a record before its transaction's commit was requested. This includes reads within
+//! the same transaction.
 
 use super::super::history::{Event, Isolation};
 use super::book::Book;
@@ -16,7 +16,7 @@ pub(super) fn find(book: &Book<'_>, found: &mut Vec<Finding>) {
                 Event::Poll { txn: Some(reading), .. } if *reading == id);
             own || txn.commit_asked.is_none_or(|asked| sighting.entry < asked)
         });
-        // Of a transaction that was aborted this is A5 already.
+        // For an aborted transaction, A5 already reports this.
         let Some(sighting) = early.filter(|_| txn.committed != Some(false)) else { continue };
         let reader = book.reader(sighting);
         let what = format!("{} was read by {reader} before the commit of transaction {id}", book.name(sent));

@@ -1,9 +1,9 @@
-//! Histories written by hand, for tests of the rules.
+//! A builder of small histories, for testing the checks.
 
 use super::super::history::{Event, History, HistoryError, Part, Seen, Setup};
 use super::{Anomaly, Report, check};
 
-/// Writes histories of one topic by hand; time is the number of the event.
+/// Builds a history of one topic. An event's time is its index.
 pub(super) struct Script {
     pub history: History,
     pub next_value: u64,
@@ -31,13 +31,13 @@ impl Script {
         self.history.push(self.history.entries().len() as u64, event);
     }
 
-    /// A send without an outcome so far; gives its value.
+    /// Adds a send without an outcome and returns its value.
     pub fn send(&mut self, seq: u64, txn: Option<u64>) -> u64 {
         let part = self.part();
         self.send_to(part, seq, txn, None)
     }
 
-    /// A send to another topic that copies a record.
+    /// Adds a send that copies a record to another topic.
     pub fn copy(&mut self, seq: u64, txn: u64, of: u64) -> u64 {
         let part = self.copies();
         self.send_to(part, seq, Some(txn), Some(of))
@@ -51,7 +51,7 @@ impl Script {
         value
     }
 
-    /// Where copies go.
+    /// Returns the partition that receives copies.
     fn copies(&mut self) -> Part {
         self.history.part("copies", 0)
     }
@@ -79,7 +79,7 @@ impl Script {
         value
     }
 
-    /// Sends acknowledged at offsets 0, 1, 2…; gives their values.
+    /// Adds sends that are acknowledged at offsets 0, 1, 2… and returns their values.
     pub fn log(&mut self, n: u64) -> Vec<u64> {
         let put = |seq: u64| {
             let value = self.send(seq, None);
@@ -124,13 +124,13 @@ impl Script {
         self.push(Event::Ended { client, txn, committed });
     }
 
-    /// Checks that exactly these anomalies are there, as often as they are named, each with lines to look at.
+    /// Asserts that the checker finds exactly these anomalies, each with valid line numbers.
     #[track_caller]
     pub fn holds(self, expected: &[Anomaly]) -> Report {
         self.shows(check(&self.history), expected)
     }
 
-    /// The same for a judgement that was made already.
+    /// Like `assert_anomalies`, for an existing result.
     #[track_caller]
     pub fn shows(&self, judged: Result<Report, HistoryError>, expected: &[Anomaly]) -> Report {
         let report = judged.unwrap();

@@ -1,4 +1,4 @@
-//! Each anomaly planted in a history of a few lines and found there, and nothing else found beside it.
+//! Tests that each anomaly is detected in a short history, with no other findings.
 
 use super::super::history::{HistoryError, Isolation, Setup};
 use super::script::{C, Script};
@@ -24,7 +24,7 @@ fn a_clean_run_passes_and_is_counted() {
 }
 
 #[test]
-fn an_unknown_send_may_be_there_or_not() {
+fn unknown_send_may_be_present_or_absent() {
     for there in [true, false] {
         let mut s = Script::new();
         let v = s.log(1);
@@ -36,7 +36,7 @@ fn an_unknown_send_may_be_there_or_not() {
 }
 
 #[test]
-fn offsets_may_have_gaps_where_nobody_saw_a_record() {
+fn offsets_may_have_gaps() {
     let mut s = Script::new();
     let a = s.send(0, None);
     s.acked(0, 0);
@@ -60,7 +60,7 @@ fn a1_one_offset_with_two_records() {
 }
 
 #[test]
-fn a1_an_offset_made_up_in_the_answer() {
+fn a1_wrong_offset_in_the_acknowledgement() {
     let mut s = Script::new();
     let v = s.log(1);
     let late = s.send(1, None);
@@ -78,7 +78,7 @@ fn a2_an_acknowledged_record_missing_between_others() {
 }
 
 #[test]
-fn a2_a_record_that_was_read_and_went_away() {
+fn a2_consumed_record_that_disappeared() {
     let mut s = Script::new();
     let v = s.log(1);
     let maybe = s.send(1, None);
@@ -90,7 +90,7 @@ fn a2_a_record_that_was_read_and_went_away() {
 }
 
 #[test]
-fn records_deleted_by_intention_are_not_lost() {
+fn deleted_records_are_not_lost() {
     let mut s = Script::new();
     let v = s.log(3);
     s.read_at_end(2, &[(2, v[2])]);
@@ -138,7 +138,7 @@ fn a4_one_send_at_two_offsets() {
 }
 
 #[test]
-fn a5_a_failed_send_that_is_there() {
+fn a5_failed_send_that_was_read() {
     let mut s = Script::new();
     let v = s.log(1);
     let failed = s.failed_send(1);
@@ -162,7 +162,7 @@ fn a5_a_record_of_an_aborted_transaction() {
 }
 
 #[test]
-fn a6_a_consumer_that_jumps() {
+fn a6_consumer_that_skips_records() {
     let mut s = Script::new();
     let v = s.log(4);
     s.poll(C, &[(0, v[0]), (2, v[2])]);
@@ -207,7 +207,7 @@ fn a8_a_later_send_before_an_earlier_one() {
 }
 
 #[test]
-fn a9_a_record_read_before_its_commit_was_asked_for() {
+fn a9_record_read_before_the_commit_request() {
     let mut s = Script::new();
     let own = s.send(0, Some(7));
     s.acked(0, 0);
@@ -260,7 +260,7 @@ fn interleaved_writes_of_two_transactions_are_counted_and_legal() {
 }
 
 #[test]
-fn a_transaction_of_which_a_part_was_read_must_be_there_whole() {
+fn partly_read_transaction_must_be_complete() {
     let mut s = Script::new();
     let one = s.send(0, Some(7));
     s.acked(0, 0);
@@ -274,7 +274,7 @@ fn a_transaction_of_which_a_part_was_read_must_be_there_whole() {
 }
 
 #[test]
-fn a_transaction_that_may_be_aborted_may_be_away() {
+fn transaction_with_unknown_outcome_may_be_absent() {
     let mut s = Script::new();
     s.send(0, Some(7));
     s.acked(0, 0);
@@ -284,7 +284,7 @@ fn a_transaction_that_may_be_aborted_may_be_away() {
 }
 
 #[test]
-fn a_record_that_nobody_sent_is_told_once() {
+fn unsent_record_is_reported_once() {
     let mut s = Script::new();
     let v = s.log(1);
     s.poll(C, &[(0, v[0]), (1, 9)]);
@@ -298,11 +298,11 @@ fn a_partition_without_a_final_read_is_a_failure() {
     let v = s.log(2);
     s.poll(C, &[(0, v[0])]);
     let report = s.holds(&[Anomaly::Unread]);
-    assert!(report.findings[0].what.contains("2 sends"));
+    assert!(report.findings[0].what.contains("2 acknowledged sends"));
 }
 
 #[test]
-fn a_recorder_that_contradicts_itself_is_refused() {
+fn rejects_a_self_contradictory_history() {
     let refused = |plant: &dyn Fn(&mut Script)| {
         let mut s = Script::new();
         s.log(1);
@@ -319,7 +319,7 @@ fn a_recorder_that_contradicts_itself_is_refused() {
             s.send(0, None);
         })
         .1
-        .contains("send 0 a second time")
+        .contains("two sends with sequence number 0")
     );
     assert!(
         refused(&|s| {

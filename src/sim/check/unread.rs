@@ -1,10 +1,11 @@
-//! A partition that took acknowledged sends and was not read to its end after everything healed: either the cluster did
-//! not come back, or the harness did not ask. Both leave losses unjudged.
+//! A partition with acknowledged sends was not read to its end after the faults ended. Either the cluster did not
+//! recover or the harness did not read it, and losses cannot be checked.
 
 use std::collections::BTreeMap;
 
 use super::book::{Book, Fate};
 use super::{Anomaly, Finding};
+use logbus_model::plural;
 
 pub(super) fn find(book: &Book<'_>, found: &mut Vec<Finding>) {
     let mut owed: BTreeMap<_, (usize, usize)> = BTreeMap::new();
@@ -13,7 +14,8 @@ pub(super) fn find(book: &Book<'_>, found: &mut Vec<Finding>) {
     }
     for (part, (acked, entry)) in owed {
         let highest = book.highest_read(part).map_or_else(|| "nothing".to_owned(), |at| format!("up to offset {at}"));
-        let what = format!("{acked} sends are acknowledged, no final read is recorded, and consumers read {highest}");
+        let sends = plural(acked, "acknowledged send");
+        let what = format!("the partition has {sends} but no final read, and consumers read {highest}");
         found.push(book.finding(Anomaly::Unread, part, what, &[entry]));
     }
 }

@@ -1,4 +1,4 @@
-//! A record was read that nobody sent: bytes that were made up or damaged.
+//! A record was read that no producer sent, so the data is fabricated or corrupt.
 
 use super::book::Book;
 use super::{Anomaly, Finding};
@@ -12,7 +12,7 @@ pub(super) fn find(book: &Book<'_>, found: &mut Vec<Finding>) {
             continue;
         }
         let (reader, offset) = (book.reader(sighting), sighting.seen.offset);
-        let what = format!("{reader} read value {value} at offset {offset}, which nobody sent");
+        let what = format!("{reader} read value {value} at offset {offset}, which no producer sent");
         found.push(book.finding(Anomaly::Unsent, sighting.part, what, &[sighting.entry]));
     }
 }

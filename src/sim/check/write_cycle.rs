@@ -1,5 +1,5 @@
-//! A10: transactions that read each other's writes in a circle (G1c). Writes of two transactions that merely interleave
-//! (G0) are normal in Kafka's model and only counted.
+//! A10: transactions read each other's writes in a cycle (G1c). Writes of two transactions that only interleave (G0)
+//! are normal in Kafka's model and are only counted.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -7,9 +7,9 @@ use super::super::history::History;
 use super::book::Book;
 use super::{Anomaly, Finding};
 
-/// Adds what is wrong, and gives the number of pairs of transactions that interleave.
+/// Adds findings and returns the number of transaction pairs that interleave.
 pub(super) fn find(book: &Book<'_>, found: &mut Vec<Finding>) -> usize {
-    // Reader to the writers that it read from, with the entry of the poll.
+    // Maps each reading transaction to the transactions that it read from, with the entry of the poll.
     let mut reads: BTreeMap<u64, BTreeMap<u64, usize>> = BTreeMap::new();
     for (_, _, session) in &book.sessions {
         for poll in &session.polls {
@@ -27,14 +27,14 @@ pub(super) fn find(book: &Book<'_>, found: &mut Vec<Finding>) -> usize {
         let entries: Vec<usize> =
             steps.filter_map(|(reader, writer)| reads.get(reader)?.get(writer).copied()).collect();
         let names: Vec<String> = circle.iter().map(u64::to_string).collect();
-        let what = format!("transactions {} read each other's writes in a circle", names.join(" → "));
+        let what = format!("transactions {} read each other's writes in a cycle", names.join(" → "));
         let lines = entries.into_iter().map(History::line).collect();
         found.push(Finding { anomaly: Anomaly::WriteCycle, partition: String::new(), what, lines });
     }
     interleaved(book)
 }
 
-/// One circle for each transaction that is on one, a shortest, each circle once.
+/// Returns a shortest cycle for each transaction that is on one, without duplicates.
 fn circles(reads: &BTreeMap<u64, BTreeMap<u64, usize>>) -> Vec<Vec<u64>> {
     let mut circles = Vec::new();
     let mut known = BTreeSet::new();
@@ -66,7 +66,7 @@ fn circles(reads: &BTreeMap<u64, BTreeMap<u64, usize>>) -> Vec<Vec<u64>> {
     circles
 }
 
-/// Pairs of transactions of which one wrote between two writes of the other in some partition.
+/// Counts the pairs of transactions in which one wrote to a partition between two writes of the other.
 fn interleaved(book: &Book<'_>) -> usize {
     let mut pairs = BTreeSet::new();
     for part in book.history.parts() {

@@ -1,4 +1,4 @@
-//! Reads every partition from its first offset to its end, after everything healed.
+//! The final read: reads every partition from start to end after the faults have ended.
 
 use super::super::context::Ctx;
 use super::super::history::{Part, Seen};
@@ -8,16 +8,16 @@ use super::super::time::{Micros, REQUEST_TIMEOUT};
 use super::Leaders;
 use logbus_model::Offset;
 
-/// Batches in one fetch.
+/// Maximum number of batches in one fetch.
 const FETCH: usize = 500;
 
-/// The reader at the end.
+/// The client that performs the final read.
 #[derive(Debug)]
 pub struct Auditor {
     me: Addr,
     parts: Vec<Part>,
     leaders: Leaders,
-    /// Where it has come to; none while it does not know where a partition begins.
+    /// The position in each partition; `None` until its start offset is known.
     positions: Vec<Option<i64>>,
     starts: Vec<i64>,
     asked: Vec<Option<(u64, Micros)>>,
@@ -25,7 +25,7 @@ pub struct Auditor {
 }
 
 impl Auditor {
-    /// The `n`-th client, as the reader at the end.
+    /// Creates the auditor as client `n`.
     pub fn new(n: usize, parts: Vec<Part>, brokers: usize) -> Auditor {
         Auditor {
             me: Addr::Client(n),
@@ -38,17 +38,17 @@ impl Auditor {
         }
     }
 
-    /// Begins to read.
+    /// Starts reading.
     pub const fn begin(&mut self) {
         self.reads = true;
     }
 
-    /// How far it has come in a partition.
+    /// Returns the position in a partition.
     pub fn position(&self, part: usize) -> i64 {
         self.positions[part].unwrap_or(-1)
     }
 
-    /// Takes the time.
+    /// Runs periodic work.
     pub fn tick(&mut self, ctx: &mut Ctx<'_>) {
         self.leaders.tick(ctx);
         for part in 0..self.parts.len() {
@@ -69,7 +69,7 @@ impl Auditor {
         ctx.send(self.me, Addr::Broker(leader), question);
     }
 
-    /// Takes a message.
+    /// Handles a message.
     pub fn receive(&mut self, message: Message, ctx: &mut Ctx<'_>) {
         match message {
             Message::MetadataAnswered { id, leaders } => self.leaders.answered(id, &leaders, ctx.now),
@@ -79,7 +79,7 @@ impl Auditor {
                 }
                 let Ok(Offset(start)) = result else { return self.leaders.refresh(ctx.now) };
                 (self.positions[part], self.starts[part]) = (Some(start), start);
-                // That the partition was asked for counts, also if it is empty.
+                // Record the read even if the partition is empty.
                 ctx.history.read_at_end(ctx.now, self.parts[part], start, &[]);
                 self.ask(part, ctx);
             }

@@ -1,4 +1,4 @@
-//! A consumer of all partitions, which now and then is assigned one anew, at an earlier place, or asks where one ends.
+//! A consumer of all partitions. It occasionally seeks back to an earlier offset, and it queries end offsets.
 
 use super::super::context::Ctx;
 use super::super::history::{Client, Event, Part, Seen};
@@ -9,10 +9,9 @@ use logbus_model::{ErrorCode, LeaderEpoch, Offset};
 
 use super::super::log::Batch;
 
-/// Batches in one poll.
+/// Maximum number of batches in one poll.
 const POLL: usize = 20;
 
-/// A consumer.
 #[derive(Debug)]
 pub struct Consumer {
     me: Addr,
@@ -21,15 +20,15 @@ pub struct Consumer {
     leaders: Leaders,
     positions: Vec<Offset>,
     asked: Vec<Option<(u64, Micros)>>,
-    /// Questions for the starts of partitions, where retention took what was to be read next.
+    /// In-flight requests for start offsets, sent when retention has deleted the next record to read.
     asked_for_start: Vec<Option<(u64, Micros)>>,
-    /// Questions for the ends of partitions: one at a time, so that a later answer is of a later time.
+    /// In-flight requests for end offsets. There is at most one per partition, so that responses are in time order.
     asked_for_end: Vec<Option<(u64, Micros)>>,
     seen: Vec<Seen>,
 }
 
 impl Consumer {
-    /// The `n`-th client, as a consumer.
+    /// Creates a consumer as client `n`.
     pub fn new(n: usize, client: Client, parts: Vec<Part>, brokers: usize) -> Consumer {
         Consumer {
             me: Addr::Client(n),
@@ -44,12 +43,12 @@ impl Consumer {
         }
     }
 
-    /// Whether it has read everything up to these ends.
+    /// Returns whether the consumer has reached these end offsets.
     pub fn has_read(&self, end: impl Fn(PartIndex) -> usize) -> bool {
         self.positions.iter().enumerate().all(|(part, position)| position.get() >= end(part) as i64)
     }
 
-    /// Takes the time.
+    /// Runs periodic work.
     pub fn tick(&mut self, ctx: &mut Ctx<'_>) {
         self.leaders.tick(ctx);
         if ctx.rng.below(400) == 0 {
@@ -67,7 +66,7 @@ impl Consumer {
             if self.asked[part].take().is_some() {
                 self.leaders.refresh(ctx.now);
             }
-            // Not each time: what has come meanwhile makes polls of several batches.
+            // Skip some ticks, so that records accumulate and a poll returns several batches.
             if let Some((leader, epoch)) = self.leaders.of(part)
                 && ctx.rng.chance(40)
             {
@@ -89,7 +88,7 @@ impl Consumer {
         }
     }
 
-    /// Takes a message.
+    /// Handles a message.
     pub fn receive(&mut self, message: Message, ctx: &mut Ctx<'_>) {
         match message {
             Message::MetadataAnswered { id, leaders } => self.leaders.answered(id, &leaders, ctx.now),
@@ -112,8 +111,8 @@ impl Consumer {
         let (at, Ok(start)) = (self.positions[part], start) else { return self.leaders.refresh(ctx.now) };
         // After an unclean election, the consumer resets its position as `auto.offset.reset=earliest` does.
         if at > start && ctx.oracle.elections.unclean == 0 {
-            // Retention takes from the start. Out of range behind it is behind the end.
-            let what = format!("a consumer at {at} is out of range in partition {part}, which begins at {start}");
+            // Retention only deletes from the start, so an out-of-range offset after the start must be beyond the end.
+            let what = format!("consumer position {at} is out of range in partition {part}, which starts at {start}");
             return ctx.oracle.broken("what consumers read stays there", what);
         }
         self.positions[part] = start;
@@ -144,7 +143,7 @@ impl Consumer {
                 }
             }
             Err(ErrorCode::OffsetOutOfRange) => {
-                // Its place in the partition is not served any more: the next fetch waits for the answer.
+                // The position is out of range. The next fetch waits until the start offset is known.
                 let Some((leader, epoch)) = self.leaders.of(part) else { return };
                 let id = self.leaders.request();
                 let until = ctx.now + REQUEST_TIMEOUT;

@@ -1,5 +1,7 @@
-//! An idempotent producer with acks=all: up to five batches of a partition in flight, resent in order with the same
-//! sequences until they are answered or their time is over; then a new epoch, and what was in flight is unknown.
+//! An idempotent producer with acks=all and up to five batches in flight per partition.
+//!
+//! Batches are retried in order, with the same sequence numbers, until they are acknowledged or time out. After a
+//! timeout, the producer starts a new epoch, and the outcome of the in-flight batches is unknown.
 
 use std::collections::VecDeque;
 
@@ -14,7 +16,7 @@ use logbus_wire::batch::{Attributes, BatchHeader};
 
 /// `max.in.flight.requests.per.connection` of an idempotent producer.
 const IN_FLIGHT: usize = 5;
-/// Batches of a partition that wait at most.
+/// Maximum number of queued batches per partition.
 const QUEUE: usize = 12;
 /// `retry.backoff.ms`.
 const BACKOFF: Micros = 100 * MS;
@@ -29,7 +31,7 @@ enum Step {
 #[derive(Debug)]
 struct Outgoing {
     batch: Batch,
-    /// The client's number of the first record's send.
+    /// The history's send number of the first record.
     seq: u64,
     born: Micros,
     /// Whether it was ever sent.
@@ -37,18 +39,18 @@ struct Outgoing {
     step: Step,
 }
 
-/// What goes to one partition. Each has a producer id of its own, so that one may begin a new epoch by itself.
+/// The producer's state for one partition. Each partition has its own producer id, so that it can bump its epoch
+/// independently.
 #[derive(Debug)]
 struct Lane {
     id: ProducerId,
     epoch: ProducerEpoch,
     next_sequence: Sequence,
     queue: VecDeque<Outgoing>,
-    /// Birth of the youngest batch that was acknowledged.
+    /// Creation time of the newest acknowledged batch.
     acked_born: Option<Micros>,
 }
 
-/// A producer.
 #[derive(Debug)]
 pub struct Producer {
     me: Addr,
@@ -56,18 +58,18 @@ pub struct Producer {
     parts: Vec<Part>,
     leaders: Leaders,
     lanes: Vec<Lane>,
-    /// Until when nothing is made for a partition.
+    /// For each partition, the time until which no batches are created.
     resting: Vec<Micros>,
     next_seq: u64,
-    /// The next record's value; values of producers do not meet.
+    /// The next record's value. Values are unique across producers.
     next_value: u64,
-    /// How often it makes a batch, in percent of its ticks.
+    /// Probability of creating a batch on each tick, in percent.
     busy: u32,
     producing: bool,
 }
 
 impl Producer {
-    /// The `n`-th client, as a producer.
+    /// Creates a producer as client `n`.
     pub fn new(n: usize, client: Client, parts: Vec<Part>, brokers: usize, busy: u32) -> Producer {
         let lane = |part: usize| Lane {
             id: ProducerId((n * 1000 + part + 1) as i64),
@@ -90,32 +92,32 @@ impl Producer {
         }
     }
 
-    /// Makes nothing for a partition for a while.
+    /// Stops creating batches for a partition until the given time.
     pub fn rest(&mut self, part: PartIndex, until: Micros) {
         self.resting[part] = until;
     }
 
-    /// Whether nothing of a partition is under way.
+    /// Returns whether a partition has no queued or in-flight batches.
     pub fn is_idle(&self, part: PartIndex) -> bool {
         self.lanes[part].queue.is_empty()
     }
 
-    /// Makes no more batches.
+    /// Stops creating batches.
     pub const fn stop(&mut self) {
         self.producing = false;
     }
 
-    /// Whether everything has its outcome.
+    /// Returns whether every batch has an outcome.
     pub fn is_drained(&self) -> bool {
         self.lanes.iter().all(|lane| lane.queue.is_empty())
     }
 
-    /// Whether a batch that was made at or after `since` was acknowledged in each partition.
+    /// Returns whether every partition has acknowledged a batch created at or after `since`.
     pub fn went_on_since(&self, since: Micros) -> bool {
         self.lanes.iter().all(|lane| lane.acked_born.is_some_and(|born| born >= since))
     }
 
-    /// Takes the time.
+    /// Runs periodic work.
     pub fn tick(&mut self, ctx: &mut Ctx<'_>) {
         self.leaders.tick(ctx);
         if self.producing && ctx.rng.chance(self.busy) {
@@ -166,7 +168,7 @@ impl Producer {
         lane.queue.push_back(Outgoing { batch: Batch { header, value }, seq, born: ctx.now, tried: false, step });
     }
 
-    /// A request that is not answered in time ends its connection, and with it all others on it.
+    /// Closes the connection of a timed-out request, which also fails the other requests on it.
     fn fail_late_requests(&mut self, ctx: &mut Ctx<'_>) {
         let sent = self.lanes.iter().flat_map(|lane| &lane.queue).filter_map(|out| match out.step {
             Step::Sent { to, until, .. } if until <= ctx.now => Some(to),
@@ -182,7 +184,8 @@ impl Producer {
         self.leaders.refresh(ctx.now);
     }
 
-    /// Sends what waits, in order. Never to a new leader what follows something that is under way to the old one.
+    /// Sends the queued batches in order. A batch is never sent to a new leader while an earlier one is in flight to
+    /// the old leader.
     fn send(&mut self, part: PartIndex, ctx: &mut Ctx<'_>) {
         let Some((leader, _)) = self.leaders.of(part) else { return };
         let mut under_way = 0;
@@ -206,7 +209,7 @@ impl Producer {
         }
     }
 
-    /// Takes a message.
+    /// Handles a message.
     pub fn receive(&mut self, message: Message, ctx: &mut Ctx<'_>) {
         match message {
             Message::MetadataAnswered { id, leaders } => self.leaders.answered(id, &leaders, ctx.now),
@@ -238,7 +241,7 @@ impl Producer {
             Err(ErrorCode::OutOfOrderSequenceNumber)
                 if lane.queue.iter().position(|out| out.step != Step::Acked) == Some(at) =>
             {
-                // The log lacks what comes before, and nothing comes before.
+                // The log is missing earlier sequence numbers, and there is no earlier batch left to retry.
                 self.give_up(part, ctx);
             }
             Err(code) => {
@@ -253,7 +256,7 @@ impl Producer {
         }
     }
 
-    /// The outcome of everything that was tried is unknown; what was not goes on in a new epoch.
+    /// Starts a new epoch. Batches that were sent get an unknown outcome, and unsent ones move to the new epoch.
     fn give_up(&mut self, part: PartIndex, ctx: &mut Ctx<'_>) {
         let lane = &mut self.lanes[part];
         lane.epoch = ProducerEpoch(lane.epoch.get() + 1);

@@ -1,11 +1,10 @@
-//! What a planted bug does to a request before the controller judges it.
+//! Changes that an injected bug makes to a request before the controller validates it.
 
 use logbus_model::BrokerId;
 use logbus_state::metadata::MetadataImage;
 use logbus_wire::messages::alter_partition::AlterPartitionRequest;
 
-/// Puts the epochs of now into an AlterPartition: whenever it was sent, and whatever happened since, it is judged as if
-/// its sender had seen all of it.
+/// Replaces the epochs in an AlterPartition request with the current ones, so that a stale request passes validation.
 pub(super) fn as_of_now(image: &MetadataImage, request: &mut AlterPartitionRequest) {
     let epoch_of = |id: i32| image.broker(BrokerId(id)).map_or(-1, |broker| broker.epoch);
     request.broker_epoch = epoch_of(request.broker_id);

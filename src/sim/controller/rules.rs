@@ -1,4 +1,4 @@
-//! The few settings that matter in a simulated cluster.
+//! Config rules of a simulated cluster.
 
 use std::collections::BTreeMap;
 
@@ -6,7 +6,7 @@ use logbus_state::controller::{ConfigRules, Refusal};
 use logbus_state::metadata::{ConfigKind, ConfigResource, MetadataImage};
 use logbus_wire::messages::create_topics::CreatableTopicConfigs;
 
-/// Knows the minimum of in-sync replicas; takes every other setting as it comes.
+/// Provides the default `min.insync.replicas` and accepts every config without validation.
 pub(super) struct Rules {
     pub min_insync: usize,
 }

@@ -1,4 +1,4 @@
-//! A history as JSON lines.
+//! Reads and writes a history as JSON lines.
 
 use std::io::{self, BufRead, Write};
 
@@ -6,45 +6,45 @@ use serde::{Deserialize, Serialize};
 
 use super::{Client, Event, History, Isolation, Part, Seen, Setup};
 
-/// The version of the format; raised when a line changes its meaning.
+/// The format version. Increase it when the meaning of a line changes.
 const VERSION: u32 = 1;
 
-/// A file that is no history.
+/// An invalid history file.
 #[derive(Debug, thiserror::Error)]
 pub enum HistoryError {
     /// The file cannot be read.
     #[error("line {line}: {source}")]
     Read {
-        /// Where reading stopped.
+        /// The line at which reading stopped.
         line: usize,
-        /// Why.
+        /// The cause.
         source: io::Error,
     },
     /// A line is not an event.
-    #[error("line {line} is not an event of a history: {source}")]
+    #[error("line {line} is not an event in the history format: {source}")]
     Parse {
         /// The line.
         line: usize,
-        /// What is wrong with it.
+        /// The parse error.
         source: serde_json::Error,
     },
     /// The first line does not describe the run.
     #[error("line 1 must describe the run: {{\"event\":\"history\",\"version\":1,…}}")]
     NoSetup,
-    /// A version that this program does not know.
-    #[error("the history has version {0}, and this program reads version {VERSION}")]
+    /// The format version is not supported.
+    #[error("unsupported history format version {0}: expected version {VERSION}")]
     Version(u32),
-    /// The recorder contradicts itself, so that nothing can be concluded.
+    /// The history contradicts itself and cannot be checked.
     #[error("line {line}: {what}")]
     Contradiction {
         /// The line.
         line: usize,
-        /// What contradicts what.
+        /// A description of the contradiction.
         what: String,
     },
 }
 
-/// A line of the file. Names are texts here, and numbers in [`Event`].
+/// A line of the file. Names are strings here and indexes in [`Event`].
 #[derive(Debug, Serialize, Deserialize)]
 #[serde(tag = "event", rename_all = "snake_case", deny_unknown_fields)]
 enum Line {
@@ -141,10 +141,10 @@ enum Line {
 }
 
 impl History {
-    /// Reads a file. Empty lines are refused: line numbers in reports count events.
+    /// Reads a history file. Empty lines are rejected, because reports derive line numbers from event indexes.
     ///
     /// # Errors
-    /// The first line that cannot be read or is not an event.
+    /// Fails at the first line that cannot be read or is not an event.
     pub fn read(input: impl BufRead) -> Result<History, HistoryError> {
         let mut history: Option<History> = None;
         for (at, text) in input.lines().enumerate() {
@@ -158,7 +158,7 @@ impl History {
                 (None, Line::History { version, .. }) => return Err(HistoryError::Version(version)),
                 (None, _) => return Err(HistoryError::NoSetup),
                 (Some(_), Line::History { .. }) => {
-                    let what = "the run is described a second time: one history a file".to_owned();
+                    let what = "the run is described a second time: a file can contain only one history".to_owned();
                     return Err(HistoryError::Contradiction { line, what });
                 }
                 (Some(history), event) => history.take(event),
@@ -283,7 +283,7 @@ mod tests {
 "#;
 
     #[test]
-    fn a_file_reads_and_writes_back_as_it_was() {
+    fn file_round_trips() {
         let history = History::read(FILE.as_bytes()).unwrap();
         let mut written = Vec::new();
         history.write(&mut written).unwrap();
@@ -292,7 +292,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_history_is_told_by_its_line() {
+    fn errors_name_the_invalid_line() {
         let told = |text: &str| History::read(text.as_bytes()).unwrap_err().to_string();
         let setup = FILE.lines().next().unwrap();
         assert!(told("").starts_with("line 1 must describe the run"));

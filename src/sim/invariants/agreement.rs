@@ -1,15 +1,15 @@
-//! Replicas agree below the high watermark. The first leader whose high watermark passes an offset settles what stands
-//! there; whoever passes it later, as leader or follower, must have the same.
+//! Replicas agree below the high watermark. The first leader whose high watermark passes an offset defines the
+//! committed record at that offset. Every leader or follower that passes it later must have the same record.
 
 use super::super::log::SimLog;
 use super::super::message::PartIndex;
 use super::{Broken, Found};
 use logbus_model::{LeaderEpoch, Offset};
 
-/// A committed record: its value and the term in which it was written.
+/// A committed record: its value and the leader epoch in which it was written.
 type Settled = (u64, LeaderEpoch);
 
-/// What is committed, by partition.
+/// The committed records, by partition.
 #[derive(Debug, Default)]
 pub struct Agreement {
     parts: Vec<Vec<Settled>>,
@@ -17,22 +17,22 @@ pub struct Agreement {
 }
 
 impl Agreement {
-    /// How many records of a partition are committed.
+    /// Returns the number of committed records in a partition.
     pub fn len(&self, part: PartIndex) -> usize {
         self.parts.get(part).map_or(0, Vec::len)
     }
 
-    /// All committed records.
+    /// Returns the number of committed records in all partitions.
     pub fn total(&self) -> usize {
         self.parts.iter().map(Vec::len).sum()
     }
 
-    /// The value of a committed record.
+    /// Returns the value of a committed record.
     pub fn value(&self, part: PartIndex, offset: i64) -> Option<u64> {
         self.parts.get(part)?.get(usize::try_from(offset).ok()?).map(|(value, _)| *value)
     }
 
-    /// A leader's high watermark moved.
+    /// Checks and stores the records that a leader's high watermark has passed.
     pub fn committed(
         &mut self,
         part: PartIndex,
@@ -49,7 +49,7 @@ impl Agreement {
         self.compare(part, from, to, log, who, true);
     }
 
-    /// A follower's high watermark moved.
+    /// Checks the records that a follower's high watermark has passed.
     pub fn followed(&mut self, part: PartIndex, place: usize, from: Offset, to: Offset, log: &SimLog) {
         self.compare(part, from, to, log, || format!("follower {place}"), false);
     }
@@ -76,7 +76,11 @@ impl Agreement {
             None => return,
         };
         if to > log.end() {
-            return wrong(format!("{} has a high watermark of {to} in partition {part}, and {}", who(), log.end()));
+            return wrong(format!(
+                "{} has high watermark {to} in partition {part}, but its log ends at {}",
+                who(),
+                log.end()
+            ));
         }
         let from = from.min(Offset(settled.len() as i64));
         for batch in log.read(from, to, usize::MAX / 2) {
@@ -95,7 +99,7 @@ impl Agreement {
                     None if settles && index == settled.len() => settled.push((value, epoch)),
                     None => {
                         return wrong(format!(
-                            "{} takes offset {offset} of partition {part} to be committed, which no leader committed",
+                            "{} considers offset {offset} of partition {part} committed, but no leader committed it",
                             who()
                         ));
                     }
@@ -119,7 +123,7 @@ mod tests {
     }
 
     #[test]
-    fn what_one_leader_committed_every_other_must_have() {
+    fn later_leaders_must_have_the_committed_records() {
         let mut ledger = Agreement::default();
         let first = log(&[(10, 1), (11, 1), (12, 1)]);
         ledger.committed(0, 0, LeaderEpoch(1), Offset(0), Offset(2), &first);
@@ -128,7 +132,7 @@ mod tests {
         ledger.committed(0, 1, LeaderEpoch(2), Offset(0), Offset(3), &same);
         assert!(ledger.found.is_empty());
         ledger.committed(0, 0, LeaderEpoch(1), Offset(2), Offset(3), &first);
-        assert_eq!(ledger.found.len(), 1, "12 stands where 13 is committed");
+        assert_eq!(ledger.found.len(), 1, "the log has 12 where 13 is committed");
     }
 
     #[test]
@@ -141,6 +145,6 @@ mod tests {
         ledger.followed(0, 1, Offset(1), Offset(2), &one);
         assert_eq!(ledger.found.len(), 1);
         ledger.holds(0, 1, Offset(9), &one);
-        assert_eq!(ledger.found.len(), 2, "the log ends before");
+        assert_eq!(ledger.found.len(), 2, "the log ends below the high watermark");
     }
 }

@@ -1,5 +1,5 @@
-//! Once all faults have ended the cluster is whole again in time: every producer goes on in every partition, all replicas
-//! are in sync with a leader that knows of it, and everything can be read to its end.
+//! After all faults have ended, the cluster recovers in time: every producer makes progress in every partition, every
+//! partition has a leader and a full ISR, and all records can be read.
 
 use super::super::broker::Broker;
 use super::super::client::Producer;
@@ -9,8 +9,8 @@ use super::super::message::broker_at;
 use super::super::time::{HEALED_WITHIN, MS, SECOND};
 use super::super::world::{Slot, World};
 
-/// Ends all faults, and waits until everything goes on, is settled, and is read. `false` if that takes too long, or another
-/// rule is broken meanwhile, or an unclean election has happened: see [`recovers`].
+/// Ends all faults and waits until producers make progress, replicas catch up and all records are read. Returns `false`
+/// on a timeout, if another invariant is violated, or if an unclean election has happened (see [`recovers`]).
 pub(in super::super) fn converges(world: &mut World) -> bool {
     let healed = world.now;
     heal(world);
@@ -37,14 +37,15 @@ pub(in super::super) fn converges(world: &mut World) -> bool {
         };
     }
     let open = match stage {
-        Stage::GoesOn => "a producer cannot go on in some partition".to_owned(),
-        Stage::Settles => "producers wait for answers".to_owned(),
+        Stage::GoesOn => "a producer makes no progress in some partition".to_owned(),
+        Stage::Settles => "producers are still waiting for responses".to_owned(),
         Stage::IsRead => "the partitions cannot be read to their ends".to_owned(),
     };
     let open = what_is_open(world).map_or(open.clone(), |what| format!("{open}, and {what}"));
-    world
-        .oracle
-        .broken("the cluster is whole again in time", format!("{} s after all healed {open}", HEALED_WITHIN / SECOND));
+    world.oracle.broken(
+        "the cluster is whole again in time",
+        format!("{} s after all faults ended, {open}", HEALED_WITHIN / SECOND),
+    );
     false
 }
 
@@ -55,7 +56,8 @@ fn heal(world: &mut World) {
     }
 }
 
-/// Checks what is still promised after an unclean election: all replicas rejoin the ISR in time, with their leader's log.
+/// Checks the guarantee that remains after an unclean election: all replicas rejoin the ISR in time, with their
+/// leader's log.
 pub(in super::super) fn recovers(world: &mut World) {
     heal(world);
     // The faults may have blocked every write so far, and empty logs would agree trivially.
@@ -107,14 +109,14 @@ enum Stage {
     IsRead,
 }
 
-/// Whether the reader at the end and all consumers have everything.
+/// Returns whether the auditor and all consumers have read every record.
 fn is_read(world: &World) -> bool {
     let end = |part| world.oracle.ledger.len(part);
     (0..world.plan.topic.partitions).all(|part| world.auditor.position(part) == end(part) as i64)
         && world.consumers.iter().all(|consumer| consumer.has_read(end))
 }
 
-/// What keeps the cluster from being whole and at rest, if anything does.
+/// Returns the reason why the cluster is not yet healthy and idle, if any.
 fn what_is_open(world: &World) -> Option<String> {
     let restless = || {
         let at_rest = |slot: &Slot| slot.broker().is_some_and(Broker::is_settled);
@@ -124,7 +126,7 @@ fn what_is_open(world: &World) -> Option<String> {
     what_lacks(world).or_else(restless)
 }
 
-/// What keeps the cluster from being whole, if anything does.
+/// Returns the reason why the cluster is not healthy, if any.
 pub(in super::super) fn what_lacks(world: &World) -> Option<String> {
     if let Some(down) = world.machines.iter().position(|machine| !machine.up) {
         return Some(format!("machine {down} is down"));
@@ -133,7 +135,7 @@ pub(in super::super) fn what_lacks(world: &World) -> Option<String> {
         return Some("no controller is active".to_owned());
     }
     let Some(topic) = world.newest_image().topic(TOPIC) else {
-        return Some("the topic is not there".to_owned());
+        return Some("the topic does not exist".to_owned());
     };
     for (part, partition) in topic.iter() {
         let leader = broker_at(partition.leader).and_then(|place| world.brokers[place].broker());
@@ -141,7 +143,7 @@ pub(in super::super) fn what_lacks(world: &World) -> Option<String> {
         let moves = partition.is_reassigning();
         if leads != Some(partition.leader_epoch) || partition.isr.len() < partition.replicas.len() || moves {
             return Some(format!(
-                "partition {part} has leader {} in epoch {} ({leads:?} there), in sync {:?} of {:?}",
+                "partition {part} has leader {} in epoch {} (the broker has {leads:?}), ISR {:?} and replicas {:?}",
                 partition.leader, partition.leader_epoch, partition.isr, partition.replicas
             ));
         }
@@ -168,12 +170,12 @@ mod tests {
     }
 
     #[test]
-    fn a_cluster_without_faults_is_whole() {
+    fn cluster_without_faults_converges() {
         assert!(converges(&mut running()));
     }
 
     #[test]
-    fn a_machine_that_stays_down_is_told_of_when_the_time_is_up() {
+    fn reports_a_machine_that_is_still_down_at_the_deadline() {
         let mut world = running();
         world.end(0, Ending::Killed, Micros::MAX);
         assert!(!converges(&mut world));

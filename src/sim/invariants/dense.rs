@@ -1,5 +1,5 @@
-//! In every log offsets are dense, epochs do not go back, and no batch of an idempotent producer stands twice or out of
-//! its order.
+//! In every log, offsets are contiguous, leader epochs never decrease, and each batch of an idempotent producer appears
+//! once and in order.
 
 use std::collections::BTreeMap;
 
@@ -8,7 +8,7 @@ use super::super::message::PartIndex;
 use super::{Broken, Found};
 use logbus_model::Sequence;
 
-/// Looks through one log.
+/// Checks one log.
 pub fn check_log(part: PartIndex, place: usize, log: &SimLog, found: &mut Found) {
     let mut wrong = |rule, what: String| {
         found.push(Broken { rule, what: format!("broker {place}, partition {part}: {what}") });
@@ -27,12 +27,12 @@ pub fn check_log(part: PartIndex, place: usize, log: &SimLog, found: &mut Found)
         }
         (next, epoch) = (header.next_offset().get(), header.leader_epoch.get());
         let producer = (header.producer_id.get(), header.producer_epoch.get());
-        // A log that knows nothing of a producer takes any first sequence, as Kafka's does.
+        // As in Kafka, a log without state for a producer accepts any first sequence number.
         if let Some(expected) = sequences.insert(producer, header.last_sequence().advance(1))
             && header.base_sequence != expected
         {
             let (id, got, expected) = (header.producer_id, header.base_sequence.get(), expected.get());
-            let what = format!("producer {id} has sequence {got} at offset {base}, where {expected} is next");
+            let what = format!("producer {id} has sequence {got} at offset {base}, expected {expected}");
             wrong("an idempotent batch stands once and in order", what);
         }
     }

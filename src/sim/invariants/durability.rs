@@ -1,12 +1,12 @@
-//! What acks=all acknowledged is committed, at the offset that was told, and survives while fewer than
-//! `min.insync.replicas` replicas are lost: as the faults of a run keep to that, for good.
+//! A record acknowledged with acks=all is committed at the acknowledged offset. It survives as long as fewer than
+//! `min.insync.replicas` replicas are lost, which the injected faults never exceed.
 
 use super::super::message::PartIndex;
 use super::agreement::Agreement;
 use super::{Broken, Found};
 use logbus_model::Offset;
 
-/// What was acknowledged.
+/// Checks acknowledged records.
 #[derive(Debug, Default)]
 pub struct Durability {
     acknowledged: u64,
@@ -26,16 +26,18 @@ impl Durability {
         }
     }
 
-    /// How many records were acknowledged.
+    /// Returns the number of acknowledged records.
     pub const fn count(&self) -> u64 {
         self.acknowledged
     }
 
-    /// Checks at the end that a replica has everything that was ever committed.
+    /// Checks at the end of a run that a replica has every committed record.
     pub fn survives(&mut self, part: PartIndex, place: usize, end: Offset, ledger: &Agreement) {
         let committed = ledger.len(part) as i64;
         if end.get() < committed {
-            let what = format!("replica {place} of partition {part} ends at {end}, and {committed} are committed");
+            let what = format!(
+                "replica {place} of partition {part} ends at {end}, but the committed end offset is {committed}"
+            );
             self.found.push(Broken { rule: "what is committed survives", what });
         }
     }

@@ -1,26 +1,28 @@
-//! Whoever may be elected has everything that is committed: leaders count on it when they move the high watermark, and
-//! the controller when it elects. A replica that is in sync by the metadata alone does no harm until its leader dies, so
-//! that only a look inside finds it at once.
+//! Every electable replica has all committed records. Leaders rely on this to advance the high watermark, and the
+//! controller relies on it in elections.
+//!
+//! A replica that is wrongly listed as in sync does no harm until its leader fails, so only an internal check detects
+//! it immediately.
 
 use super::super::message::PartIndex;
 use super::agreement::Agreement;
 use super::{Broken, Found};
 use logbus_model::Offset;
 
-/// Looks at those in sync.
+/// Checks the replicas that can be elected.
 #[derive(Debug, Default)]
 pub struct Electable {
     pub(super) found: Found,
 }
 
 impl Electable {
-    /// A replica in sync, whose broker runs and is not fenced, has a log up to `end`.
+    /// Checks an in-sync replica whose log ends at `end` and whose broker is running and unfenced.
     pub(super) fn is_in_sync(&mut self, part: PartIndex, place: usize, end: Offset, ledger: &Agreement) {
         let committed = ledger.len(part) as i64;
         if end.get() < committed {
             let what = format!(
-                "replica {place} of partition {part} is in sync by the metadata and ends at {end}, where {committed} are \
-                 committed"
+                "replica {place} of partition {part} is listed as in sync and ends at {end}, but the committed end \
+                 offset is {committed}"
             );
             self.found.push(Broken { rule: "whoever may lead has what is committed", what });
         }
@@ -35,7 +37,7 @@ mod tests {
     use logbus_model::LeaderEpoch;
 
     #[test]
-    fn a_replica_in_sync_that_lacks_a_committed_record_is_found() {
+    fn detects_in_sync_replica_that_lacks_a_committed_record() {
         let mut log = SimLog::default();
         for at in 0..3 {
             log.append(batch(at, 1, at as u64), LeaderEpoch(1));

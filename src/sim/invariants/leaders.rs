@@ -1,4 +1,4 @@
-//! One leader in each term: of a partition (KIP-101 rests on it), and of the metadata quorum.
+//! There is one leader per epoch, both for a partition (KIP-101 relies on this) and for the metadata quorum.
 
 use std::collections::BTreeMap;
 use std::fmt::Debug;
@@ -7,7 +7,7 @@ use super::super::message::PartIndex;
 use super::{Broken, Found};
 use logbus_model::LeaderEpoch;
 
-/// Who led in which term.
+/// The leader of each epoch.
 #[derive(Debug, Default)]
 pub struct Leaders<T> {
     terms: BTreeMap<T, usize>,
@@ -18,26 +18,26 @@ impl<T: Ord + Copy + Debug> Leaders<T> {
     fn note(&mut self, term: T, place: usize) {
         let first = *self.terms.entry(term).or_insert(place);
         if first != place {
-            let what = format!("{first} and {place} lead in {term:?}");
+            let what = format!("nodes {first} and {place} are both leaders in {term:?}");
             self.found.push(Broken { rule: "one leader per term", what });
         }
     }
 
-    /// How many terms there were.
+    /// Returns the number of epochs seen.
     pub fn terms(&self) -> usize {
         self.terms.len()
     }
 }
 
 impl Leaders<(PartIndex, LeaderEpoch)> {
-    /// A broker begins to lead a partition.
+    /// Records that a broker became the leader of a partition.
     pub fn leads(&mut self, part: PartIndex, epoch: LeaderEpoch, place: usize) {
         self.note((part, epoch), place);
     }
 }
 
 impl Leaders<u32> {
-    /// A controller begins to decide.
+    /// Records that a controller became active.
     pub fn decides(&mut self, term: u32, place: usize) {
         self.note(term, place);
     }

@@ -1,4 +1,4 @@
-//! The metadata log has one history: whatever one controller takes for committed, every other has at the same offset.
+//! The metadata log has one history: all controllers have the same committed entry at each offset.
 
 use super::super::raft::Entry;
 use super::{Broken, Found};
@@ -11,7 +11,7 @@ pub struct Metadata {
 }
 
 impl Metadata {
-    /// A controller takes the entry at an offset for committed.
+    /// Checks an entry that a controller considers committed.
     pub fn committed(&mut self, at: usize, entry: &Entry) {
         let same = |known: &Entry| {
             let same_record = match (&known.record, &entry.record) {

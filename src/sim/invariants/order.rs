@@ -1,11 +1,11 @@
-//! Consumers see committed records only, each where it stands. That they see all of them in order is judged by the
-//! checker of histories (A6, A7).
+//! Consumers see only committed records, each at its committed offset. The history checker verifies that they see all
+//! of them in order (A6, A7).
 
 use super::super::message::PartIndex;
 use super::agreement::Agreement;
 use super::{Broken, Found};
 
-/// What consumers saw.
+/// Checks consumed records.
 #[derive(Debug, Default)]
 pub struct Order {
     consumed: u64,
@@ -24,7 +24,7 @@ impl Order {
         }
     }
 
-    /// How many records were read.
+    /// Returns the number of consumed records.
     pub const fn count(&self) -> u64 {
         self.consumed
     }

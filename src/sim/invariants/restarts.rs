@@ -1,5 +1,5 @@
-//! An offset never goes back: a log begins and ends after a restart where it did before, with records or without. What a
-//! power cut takes from it is gone before the start.
+//! Offsets never go back across a restart: a log keeps its start and end offsets, even if it is empty. Losses from a
+//! power cut are applied before the offsets are recorded.
 
 use std::collections::BTreeMap;
 
@@ -7,7 +7,7 @@ use super::super::message::PartIndex;
 use super::{Broken, Found};
 use logbus_model::Offset;
 
-/// Where logs began and ended when their brokers did.
+/// The start and end offsets of each log when its broker stopped.
 #[derive(Debug, Default)]
 pub struct Restarts {
     left: BTreeMap<(PartIndex, usize), (Offset, Offset)>,
@@ -15,17 +15,18 @@ pub struct Restarts {
 }
 
 impl Restarts {
-    /// A broker has ended, and its disk has a log like this.
+    /// Records the offsets of a log on the disk of a stopped broker.
     pub fn ended(&mut self, part: PartIndex, place: usize, start: Offset, end: Offset) {
         self.left.insert((part, place), (start, end));
     }
 
-    /// The broker starts again, with that log as it opens it.
+    /// Checks the offsets of a log when its broker restarts.
     pub fn started(&mut self, part: PartIndex, place: usize, start: Offset, end: Offset) {
         let Some((before, until)) = self.left.remove(&(part, place)) else { return };
         if start < before || end < until {
             let what = format!(
-                "partition {part} of broker {place} spans {start} to {end} after a restart, and {before} to {until} before"
+                "partition {part} on broker {place} spans offsets {start} to {end} after a restart, but spanned \
+                 {before} to {until} before it"
             );
             self.found.push(Broken { rule: "an offset never goes back", what });
         }
@@ -37,7 +38,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_log_that_begins_or_ends_earlier_after_a_restart_is_found() {
+    fn detects_lower_start_or_end_offset_after_a_restart() {
         let mut restarts = Restarts::default();
         let mut restart = |before: (i64, i64), after: (i64, i64)| {
             restarts.ended(0, 1, Offset(before.0), Offset(before.1));

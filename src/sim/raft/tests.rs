@@ -1,7 +1,7 @@
 use super::*;
 use logbus_wire::records::metadata::NoOpRecord;
 
-/// Voters whose messages arrive at once, unless a voter is cut off.
+/// Voters whose messages arrive immediately, unless a voter is partitioned.
 struct Voters {
     all: Vec<Raft>,
     cut: Vec<bool>,
@@ -67,19 +67,19 @@ fn one_leader_is_elected_and_commits() {
         let [leader] = voters.active()[..] else { panic!("{:?}", voters.active()) };
         assert!(voters.propose(leader));
         voters.run(200_000);
-        assert!(voters.all.iter().all(|voter| voter.commit() == 2), "the blank and the record");
+        assert!(voters.all.iter().all(|voter| voter.commit() == 2), "the no-op entry and the record");
         assert!(!voters.propose((leader + 1) % 3), "only the leader proposes");
     }
 }
 
 #[test]
-fn a_leader_that_is_cut_off_steps_down_and_its_uncommitted_entries_go() {
+fn partitioned_leader_steps_down_and_loses_uncommitted_entries() {
     for seed in 0..20 {
         let mut voters = Voters::new(3, seed);
         voters.run(3_000_000);
         let old = voters.active()[0];
         voters.cut[old] = true;
-        assert!(voters.propose(old), "it does not know yet");
+        assert!(voters.propose(old), "the leader has not noticed the partition yet");
         voters.run(5_000_000);
         let [new] = voters.active()[..] else { panic!("{:?}", voters.active()) };
         assert_ne!(new, old);
@@ -96,13 +96,13 @@ fn a_leader_that_is_cut_off_steps_down_and_its_uncommitted_entries_go() {
 }
 
 #[test]
-fn nothing_leaves_before_what_it_promises_is_on_the_disk() {
+fn messages_wait_until_their_state_is_synced() {
     let mut rng = Rng::new(1);
     let mut voter = Raft::new(0, 3, 0, &mut rng);
     voter.receive(1, RaftMessage::RequestVote { term: 5, end: 0, last_term: 0 }, 0, &mut rng);
     assert!(voter.next_message().is_none());
     let cut = voter.clone().restarted(true, 0, &mut rng);
-    assert_eq!(cut.term(), 0, "it never said that it voted");
+    assert_eq!(cut.term(), 0, "the vote was never sent");
     assert!(voter.sync());
     voter.synced();
     assert!(matches!(voter.next_message(), Some((1, RaftMessage::Vote { granted: true, .. }))));
@@ -112,7 +112,7 @@ fn nothing_leaves_before_what_it_promises_is_on_the_disk() {
     assert!(matches!(again.next_message(), Some((2, RaftMessage::Vote { granted: false, .. }))));
 }
 
-/// Random cuts, restarts and proposals: what is committed once is committed for good, and in one order.
+/// Under random partitions, restarts and proposals, committed entries stay committed and keep their order.
 #[test]
 fn committed_entries_never_change() {
     for seed in 0..60 {
