@@ -1,11 +1,11 @@
-//! The API keys: name, versions that Kafka 4.4 serves, first flexible version.
+//! The API keys, each with its name, the versions that Kafka 4.4 supports, and its first flexible version.
 
 use std::ops::RangeInclusive;
 
-/// The highest number: a message that never became flexible.
+/// The first flexible version of a message that never became flexible.
 pub const NEVER_FLEXIBLE: i16 = i16::MAX;
 
-/// One row an API, in the order of its key.
+/// Declares `ApiKey` from one row per API, in key order.
 macro_rules! api_keys {
     ($($key:literal $name:ident $from:literal ..= $to:literal flexible $flexible:expr;)*) => {
         /// An API of the protocol (`ApiKeys`).
@@ -18,22 +18,22 @@ macro_rules! api_keys {
             /// Every API, by key.
             pub const ALL: &'static [ApiKey] = &[$(ApiKey::$name),*];
 
-            /// The API of a key from the wire.
+            /// Returns the API with this key, if it is known.
             pub const fn from_code(key: i16) -> Option<ApiKey> {
                 match key { $($key => Some(ApiKey::$name),)* _ => None }
             }
 
-            /// Its name in the schema, `Produce`.
+            /// Returns the name in the schema, such as `Produce`.
             pub const fn name(self) -> &'static str {
                 match self { $(ApiKey::$name => stringify!($name)),* }
             }
 
-            /// The versions that Kafka 4.4 has of it.
+            /// Returns the versions that Kafka 4.4 supports.
             pub const fn versions(self) -> RangeInclusive<i16> {
                 match self { $(ApiKey::$name => $from..=$to),* }
             }
 
-            /// The first version with compact lengths and tagged fields.
+            /// Returns the first version with compact lengths and tagged fields.
             pub const fn flexible_from(self) -> i16 {
                 match self { $(ApiKey::$name => $flexible),* }
             }
@@ -136,7 +136,7 @@ api_keys! {
 }
 
 impl ApiKey {
-    /// Whether brokers answer it to clients; the others are spoken among brokers and controllers.
+    /// Returns whether brokers serve this API to clients. The others are only used between brokers and controllers.
     pub const fn is_for_clients(self) -> bool {
         !matches!(
             self,
@@ -155,18 +155,18 @@ impl ApiKey {
         )
     }
 
-    /// The number on the wire.
+    /// Returns the key on the wire.
     pub const fn code(self) -> i16 {
         self as i16
     }
 
-    /// Whether `version` has compact lengths and tagged fields.
+    /// Returns whether `version` has compact lengths and tagged fields.
     pub const fn is_flexible(self, version: i16) -> bool {
         version >= self.flexible_from()
     }
 
-    /// The version of the response header that goes with a request version. ApiVersions answers always with version 0,
-    /// so that a client can read the refusal of a version it guessed (KIP-511).
+    /// Returns the response header version for a request version. ApiVersions always uses version 0, so that a client
+    /// can parse the error for an unsupported request version (KIP-511).
     pub const fn response_header_version(self, version: i16) -> i16 {
         if self.is_flexible(version) && !matches!(self, ApiKey::ApiVersions) { 1 } else { 0 }
     }

@@ -1,7 +1,7 @@
-//! Record batches of magic 2 (KIP-98): the header, the records within, building, and control records.
+//! Record batches of magic 2 (KIP-98): the header, the records, a builder, and control records.
 //!
-//! The hot path reads and stamps headers only; record bodies are walked where a rule asks for it.
-//! Nothing here copies a body, and every length from outside is bounded before it is used.
+//! The hot path only reads and updates headers. Records are parsed only where validation needs them. Nothing here
+//! copies a batch body, and every untrusted length is checked before use.
 
 mod builder;
 mod control;

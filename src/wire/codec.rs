@@ -1,10 +1,10 @@
-//! Reading and writing Kafka's primitive types, bounded before anything is allocated.
+//! Reads and writes Kafka's primitive types. Lengths are checked before anything is allocated.
 
 use bytes::Bytes;
 
 use logbus_model::Uuid;
 
-/// Why bytes are not the message they claim to be.
+/// An error in decoding a message.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum DecodeError {
     /// The bytes end inside a value.
@@ -12,48 +12,48 @@ pub enum DecodeError {
     Truncated {
         /// Bytes the value needs.
         needed: usize,
-        /// Bytes there are.
+        /// Bytes remaining.
         left: usize,
-        /// Where the value begins.
+        /// Position of the value.
         at: usize,
     },
-    /// A length that is negative where null is not allowed, or larger than what is left.
+    /// A length is negative where null is not allowed, or exceeds the remaining bytes.
     #[error("length {len} at offset {at} is out of bounds ({left} bytes left)")]
     Length {
         /// The length as read.
         len: i64,
-        /// Bytes there are.
+        /// Bytes remaining.
         left: usize,
-        /// Where it stands.
+        /// Position of the length.
         at: usize,
     },
-    /// A variable-length integer that does not end.
+    /// A variable-length integer is too long.
     #[error("variable-length integer at offset {at} is too long")]
     Varint {
-        /// Where it begins.
+        /// Position of the integer.
         at: usize,
     },
     /// Text that is not UTF-8.
     #[error("text at offset {at} is not UTF-8")]
     Utf8 {
-        /// Where it begins.
+        /// Position of the text.
         at: usize,
     },
-    /// Decoding would take more memory than the message may have.
+    /// Decoding would exceed the message's memory budget.
     #[error("message would take more than {limit} bytes of memory")]
     TooLarge {
-        /// The budget it began with.
+        /// The memory budget.
         limit: usize,
     },
-    /// A version outside the range this build knows.
+    /// The version is not supported by this build.
     #[error("version {version} of {message} is not supported")]
     Version {
         /// The message's name.
         message: &'static str,
-        /// The version asked for.
+        /// The requested version.
         version: i16,
     },
-    /// Bytes that no schema knows, such as a record type from a newer release.
+    /// Data that matches no known schema, such as a record type from a newer release.
     #[error("{0}")]
     Unknown(String),
 }
@@ -67,8 +67,8 @@ pub struct Reader {
     limit: usize,
 }
 
-/// What a decoded message may take in memory: a hostile frame of empty array elements would otherwise cost
-/// a hundred times its own size.
+/// Returns the memory budget of a decoded message. Without it, a malicious frame of empty array elements could use a
+/// hundred times its own size.
 fn memory_limit(frame_len: usize) -> usize {
     frame_len.saturating_mul(8).clamp(1 << 20, 512 << 20)
 }
@@ -81,28 +81,28 @@ impl Reader {
         Reader { frame, at: 0, budget: limit, limit }
     }
 
-    /// Bytes not read yet.
+    /// Returns the number of unread bytes.
     #[inline]
     pub fn remaining(&self) -> usize {
         self.frame.len() - self.at
     }
 
-    /// Bytes read so far.
+    /// Returns the number of bytes read so far.
     #[inline]
     pub fn position(&self) -> usize {
         self.at
     }
 
-    /// Everything not read yet.
+    /// Returns the unread bytes.
     #[inline]
     pub fn rest(&self) -> Bytes {
         self.frame.slice(self.at..)
     }
 
-    /// Takes `n` bytes of memory from the message's budget.
+    /// Deducts `n` bytes from the message's memory budget.
     ///
     /// # Errors
-    /// `TooLarge` when the budget is spent.
+    /// `TooLarge` if the budget is exhausted.
     #[inline]
     pub fn charge(&mut self, n: usize) -> Result<(), DecodeError> {
         self.budget = self.budget.checked_sub(n).ok_or(DecodeError::TooLarge { limit: self.limit })?;
@@ -120,10 +120,10 @@ impl Reader {
         }
     }
 
-    /// The next `len` bytes, shared with the frame.
+    /// Reads `len` bytes without copying them.
     ///
     /// # Errors
-    /// `Truncated` when there are fewer.
+    /// `Truncated` if fewer bytes remain.
     #[inline]
     pub fn bytes(&mut self, len: usize) -> Result<Bytes, DecodeError> {
         if len > self.remaining() {
@@ -134,16 +134,16 @@ impl Reader {
         Ok(slice)
     }
 
-    /// One byte, signed.
+    /// Reads an `i8`.
     ///
     /// # Errors
-    /// `Truncated` at the end of the frame; so for every fixed-width read below.
+    /// `Truncated` at the end of the frame, as for every fixed-width read.
     #[inline]
     pub fn i8(&mut self) -> Result<i8, DecodeError> {
         Ok(i8::from_be_bytes(self.array()?))
     }
 
-    /// Two bytes, signed.
+    /// Reads an `i16`.
     ///
     /// # Errors
     /// `Truncated`.
@@ -152,7 +152,7 @@ impl Reader {
         Ok(i16::from_be_bytes(self.array()?))
     }
 
-    /// Two bytes, unsigned.
+    /// Reads a `u16`.
     ///
     /// # Errors
     /// `Truncated`.
@@ -161,7 +161,7 @@ impl Reader {
         Ok(u16::from_be_bytes(self.array()?))
     }
 
-    /// Four bytes, signed.
+    /// Reads an `i32`.
     ///
     /// # Errors
     /// `Truncated`.
@@ -170,7 +170,7 @@ impl Reader {
         Ok(i32::from_be_bytes(self.array()?))
     }
 
-    /// Four bytes, unsigned.
+    /// Reads a `u32`.
     ///
     /// # Errors
     /// `Truncated`.
@@ -179,7 +179,7 @@ impl Reader {
         Ok(u32::from_be_bytes(self.array()?))
     }
 
-    /// Eight bytes, signed.
+    /// Reads an `i64`.
     ///
     /// # Errors
     /// `Truncated`.
@@ -188,7 +188,7 @@ impl Reader {
         Ok(i64::from_be_bytes(self.array()?))
     }
 
-    /// Eight bytes, IEEE 754.
+    /// Reads an IEEE 754 double.
     ///
     /// # Errors
     /// `Truncated`.
@@ -197,7 +197,7 @@ impl Reader {
         Ok(f64::from_be_bytes(self.array()?))
     }
 
-    /// Sixteen bytes.
+    /// Reads a 16-byte UUID.
     ///
     /// # Errors
     /// `Truncated`.
@@ -206,10 +206,10 @@ impl Reader {
         Ok(Uuid(u128::from_be_bytes(self.array()?)))
     }
 
-    /// An unsigned variable-length integer of at most five bytes.
+    /// Reads an unsigned varint of at most five bytes.
     ///
     /// # Errors
-    /// `Truncated`, or `Varint` when it does not end in time.
+    /// `Truncated`, or `Varint` if it is longer.
     #[inline]
     pub fn uvarint(&mut self) -> Result<u32, DecodeError> {
         match self.frame.get(self.at) {
@@ -221,7 +221,7 @@ impl Reader {
         }
     }
 
-    /// Not inlined: nearly all take one byte, and every message reads dozens.
+    /// Slow path of `uvarint`. It is not inlined, because nearly all values have one byte and every message has dozens.
     #[inline(never)]
     fn long_uvarint(&mut self) -> Result<u32, DecodeError> {
         let start = self.at;
@@ -236,7 +236,7 @@ impl Reader {
         Err(DecodeError::Varint { at: start })
     }
 
-    /// The length of a string or byte field: `None` for null.
+    /// Reads the length of a string or bytes field. Returns `None` for null.
     #[inline]
     pub fn text_len(&mut self, flexible: bool, wide: bool) -> Result<Option<usize>, DecodeError> {
         let at = self.at;
@@ -248,8 +248,8 @@ impl Reader {
         self.bounded(len, at)
     }
 
-    /// The length of an array: `None` for null. Every element takes at least a byte, so more elements than bytes
-    /// left are refused before anything is allocated.
+    /// Reads the length of an array. Returns `None` for null. Every element takes at least one byte, so a length above
+    /// the remaining bytes is rejected before anything is allocated.
     #[inline]
     pub fn array_len(&mut self, flexible: bool) -> Result<Option<usize>, DecodeError> {
         let at = self.at;
@@ -265,7 +265,7 @@ impl Reader {
         }
     }
 
-    /// UTF-8 text of `len` bytes.
+    /// Reads `len` bytes of UTF-8 text.
     #[inline]
     pub fn text(&mut self, len: usize) -> Result<String, DecodeError> {
         let at = self.at;
@@ -274,7 +274,7 @@ impl Reader {
         std::str::from_utf8(&raw).map(str::to_owned).map_err(|_| DecodeError::Utf8 { at })
     }
 
-    /// Reads past a tagged-field section without looking into it.
+    /// Skips a tagged-field section.
     ///
     /// # Errors
     /// `Truncated` or `Length`.
@@ -296,7 +296,7 @@ impl Reader {
         Ok(())
     }
 
-    /// A reader over the next `len` bytes that shares this one's memory budget by value.
+    /// Returns a reader over the next `len` bytes, with a copy of this reader's remaining memory budget.
     #[inline]
     pub fn sub(&mut self, len: usize) -> Result<Reader, DecodeError> {
         let frame = self.bytes(len)?;
@@ -304,15 +304,15 @@ impl Reader {
     }
 }
 
-/// Bytes of a message as they are written.
+/// The output buffer for encoding a message.
 pub type Writer = Vec<u8>;
 
 /// The primitive writes that a `Vec<u8>` lacks.
 pub trait Put {
-    /// Big-endian bytes as they are.
+    /// Writes raw bytes.
     fn put(&mut self, raw: &[u8]);
 
-    /// An unsigned variable-length integer.
+    /// Writes an unsigned varint.
     fn put_uvarint(&mut self, value: u32) {
         let mut rest = value;
         while rest >= 0x80 {
@@ -322,7 +322,7 @@ pub trait Put {
         self.put(&[rest as u8]);
     }
 
-    /// An array's length, `None` for null.
+    /// Writes an array length; `None` is null.
     fn put_array_len(&mut self, len: Option<usize>, flexible: bool) {
         match (len, flexible) {
             (Some(n), true) => self.put_uvarint(n as u32 + 1),
@@ -332,7 +332,7 @@ pub trait Put {
         }
     }
 
-    /// A string, `None` for null.
+    /// Writes a string; `None` is null.
     fn put_text(&mut self, text: Option<&str>, flexible: bool) {
         match (text, flexible) {
             (Some(s), true) => self.put_uvarint(s.len() as u32 + 1),
@@ -356,13 +356,13 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_length_beyond_the_frame_is_refused_before_it_allocates() {
+    fn rejects_length_beyond_the_frame_before_allocating() {
         let mut reader = Reader::new(Bytes::from_static(&[0x7f, 0xff, 0xff, 0xff, 0]));
         assert!(matches!(reader.array_len(false), Err(DecodeError::Length { .. })));
     }
 
     #[test]
-    fn variable_length_integers_round_trip_and_end() {
+    fn varints_round_trip_and_are_bounded() {
         for value in [0, 1, 127, 128, 300, u32::MAX] {
             let mut out = Writer::new();
             out.put_uvarint(value);

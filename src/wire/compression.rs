@@ -1,7 +1,8 @@
-//! The five codecs of record batches, each as the Java client frames it, all with a bound on what comes out.
+//! The five codecs of record batches, framed as by the Java client, with a limit on the decompressed size.
 //!
-//! A producer chooses the compressed bytes, so a megabyte may claim to be ten gigabytes: every caller states how much
-//! it is ready to hold, and memory grows with what was really decompressed, never with what a header promises.
+//! The producer controls the compressed bytes, so one megabyte can claim to contain ten gigabytes. Every caller
+//! therefore passes a limit, and memory grows with the data actually decompressed, never with a size declared in a
+//! header.
 
 mod lz4;
 mod snappy;
@@ -10,10 +11,10 @@ use std::io::{Read, Write};
 
 pub use lz4::mend_v0_header as mend_lz4_v0_header;
 
-/// Bound on a decompressed batch where the caller has no better one: 64 MiB.
+/// Default limit on the size of a decompressed batch: 64 MiB.
 pub const DEFAULT_DECOMPRESSED_LIMIT: usize = 64 << 20;
 
-/// How a batch's body is compressed; the number stands in the attributes.
+/// The compression codec of a batch. Its id is stored in the batch attributes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Default)]
 #[allow(missing_docs)]
 pub enum Codec {
@@ -26,20 +27,20 @@ pub enum Codec {
 }
 
 impl Codec {
-    /// Every codec, by number.
+    /// All codecs, in id order.
     pub const ALL: [Codec; 5] = [Codec::None, Codec::Gzip, Codec::Snappy, Codec::Lz4, Codec::Zstd];
 
-    /// The number in the attribute bits.
+    /// Returns the id stored in the attribute bits.
     pub const fn id(self) -> i16 {
         self as i16
     }
 
-    /// The codec for attribute bits; 5 to 7 name none.
+    /// Returns the codec with this id. Ids 5 to 7 are invalid.
     pub fn from_id(id: i16) -> Option<Codec> {
         Codec::ALL.get(usize::try_from(id).ok()?).copied()
     }
 
-    /// The name in configurations and tools.
+    /// Returns the name used in configs and tools.
     pub const fn name(self) -> &'static str {
         match self {
             Codec::None => "none",
@@ -50,7 +51,7 @@ impl Codec {
         }
     }
 
-    /// The codec of a name, `uncompressed` included.
+    /// Parses a codec name, including `uncompressed`.
     pub fn from_name(name: &str) -> Option<Codec> {
         match name {
             "uncompressed" => Some(Codec::None),
@@ -59,7 +60,7 @@ impl Codec {
     }
 }
 
-/// A codec and its level (KIP-390). Snappy has no levels; lz4 is written at its one speed whatever the level.
+/// A codec and its level (KIP-390). Snappy has no levels, and the lz4 encoder ignores the level.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Compression {
     /// The codec.
@@ -72,7 +73,7 @@ impl Compression {
     /// No compression.
     pub const NONE: Compression = Compression { codec: Codec::None, level: 0 };
 
-    /// A codec at Kafka's default level: gzip -1 (zlib's 6), lz4 9, zstd 3.
+    /// Returns a codec at Kafka's default level: gzip -1 (zlib's 6), lz4 9, zstd 3.
     pub const fn of(codec: Codec) -> Compression {
         let level = match codec {
             Codec::None | Codec::Snappy => 0,
@@ -84,23 +85,23 @@ impl Compression {
     }
 }
 
-/// Why a body could not be compressed or decompressed.
+/// An error in compressing or decompressing a batch body.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum CompressionError {
-    /// What comes out is larger than the caller accepts.
+    /// The decompressed data exceeds the caller's limit.
     #[error("the {} data decompresses to more than the limit of {limit} bytes", .codec.name())]
     TooLarge {
         /// The codec.
         codec: Codec,
-        /// The caller's bound in bytes.
+        /// The caller's limit in bytes.
         limit: usize,
     },
-    /// The bytes are not what the codec writes.
+    /// The data is not valid for the codec.
     #[error("the {} data is corrupt: {reason}", .codec.name())]
     Corrupt {
         /// The codec.
         codec: Codec,
-        /// What the codec says.
+        /// The codec's error message.
         reason: String,
     },
 }
@@ -114,7 +115,7 @@ impl CompressionError {
 /// Appends the compressed form of `input` to `out`.
 ///
 /// # Errors
-/// [`CompressionError::Corrupt`] if the codec refuses, as for a level that it does not have.
+/// [`CompressionError::Corrupt`] if the codec fails, for example on an unsupported level.
 pub fn compress(compression: Compression, input: &[u8], out: &mut Vec<u8>) -> Result<(), CompressionError> {
     let Compression { codec, level } = compression;
     let failed = |e: std::io::Error| CompressionError::corrupt(codec, e);
@@ -139,10 +140,10 @@ pub fn compress(compression: Compression, input: &[u8], out: &mut Vec<u8>) -> Re
     Ok(())
 }
 
-/// Appends the decompressed form of `input` to `out`, which grows by `limit` bytes at most.
+/// Appends the decompressed form of `input` to `out`, which grows by at most `limit` bytes.
 ///
 /// # Errors
-/// [`CompressionError`] if the bytes are not the codec's or hold more than `limit`.
+/// [`CompressionError`] if the data is invalid for the codec or decompresses to more than `limit` bytes.
 pub fn decompress(codec: Codec, input: &[u8], limit: usize, out: &mut Vec<u8>) -> Result<(), CompressionError> {
     match codec {
         Codec::None if input.len() > limit => Err(CompressionError::TooLarge { codec, limit }),
@@ -150,7 +151,7 @@ pub fn decompress(codec: Codec, input: &[u8], limit: usize, out: &mut Vec<u8>) -
             out.extend_from_slice(input);
             Ok(())
         }
-        // Java reads members one after the other, so a second one is data, not an error.
+        // Java reads concatenated gzip members, so a second member is valid data.
         Codec::Gzip => read_bounded(codec, flate2::bufread::MultiGzDecoder::new(input), input.len(), limit, out),
         Codec::Snappy => snappy::decompress(input, limit, out),
         Codec::Lz4 => read_bounded(codec, lz4_flex::frame::FrameDecoder::new(input), input.len(), limit, out),
@@ -158,7 +159,7 @@ pub fn decompress(codec: Codec, input: &[u8], limit: usize, out: &mut Vec<u8>) -
     }
 }
 
-/// Largest window (8 MiB, that of level 19) that a zstd stream may keep beside its output.
+/// Log2 of the largest window that the streaming zstd decoder may allocate: 8 MiB, as used by level 19.
 const ZSTD_WINDOW_LOG: u32 = 23;
 
 fn unpack_zstd(input: &[u8], limit: usize, out: &mut Vec<u8>) -> Result<(), CompressionError> {
@@ -172,8 +173,8 @@ fn unpack_zstd(input: &[u8], limit: usize, out: &mut Vec<u8>) -> Result<(), Comp
     }
 }
 
-/// For frames that look back further: the output itself is the window, so that nothing is held twice. Its room is
-/// asked for in whole, but only what is written to becomes memory.
+/// Decompresses frames with a larger window. The output buffer serves as the window, so no data is stored twice. The
+/// whole limit is reserved, but only the pages that are written use memory.
 fn unpack_zstd_at_once(input: &[u8], limit: usize, out: &mut Vec<u8>) -> Result<(), CompressionError> {
     let codec = Codec::Zstd;
     let start = out.len();
@@ -199,7 +200,7 @@ fn unpack_zstd_at_once(input: &[u8], limit: usize, out: &mut Vec<u8>) -> Result<
     }
 }
 
-/// Reads to the end in steps that double, so that memory follows the data and stops at the limit.
+/// Reads to the end in doubling steps, so that memory use follows the data and stops at the limit.
 fn read_bounded(
     codec: Codec,
     mut reader: impl Read,
@@ -211,7 +212,7 @@ fn read_bounded(
     let mut step = (input_len * 2).clamp(1 << 10, 1 << 20);
     loop {
         let filled = out.len();
-        // One byte past the limit tells "exactly full" from "too much".
+        // Read one byte past the limit to distinguish an exact fit from an overflow.
         let room = limit.saturating_add(1).saturating_sub(filled - start).min(step);
         out.resize(filled + room, 0);
         let mut at = filled;
@@ -244,7 +245,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn every_codec_gives_back_what_it_took(
+        fn every_codec_round_trips(
             word in proptest::collection::vec(any::<u8>(), 0..200), times in 0usize..1200
         ) {
             let input = word.repeat(times);
@@ -269,7 +270,7 @@ mod tests {
     }
 
     #[test]
-    fn a_bomb_is_refused_at_the_limit() {
+    fn rejects_a_decompression_bomb_at_the_limit() {
         let zeros = vec![0u8; 32 << 20];
         for codec in Codec::ALL {
             let mut packed = Vec::new();
@@ -277,7 +278,7 @@ mod tests {
             let mut out = Vec::new();
             let error = decompress(codec, &packed, 1 << 20, &mut out).unwrap_err();
             assert_eq!(error, CompressionError::TooLarge { codec, limit: 1 << 20 });
-            assert!(out.capacity() <= 4 << 20, "{} held {}", codec.name(), out.capacity());
+            assert!(out.capacity() <= 4 << 20, "{} allocated {} bytes", codec.name(), out.capacity());
         }
     }
 
@@ -298,7 +299,7 @@ mod tests {
     }
 
     #[test]
-    fn names_and_numbers_go_both_ways() {
+    fn codec_names_and_ids_round_trip() {
         for codec in Codec::ALL {
             assert_eq!(Codec::from_id(codec.id()), Some(codec));
             assert_eq!(Codec::from_name(codec.name()), Some(codec));

@@ -5,31 +5,32 @@ use bytes::Bytes;
 use super::api::ApiKey;
 use super::codec::{DecodeError, Put as _, Reader, Writer};
 
-/// What stands before every request body, in header version 1 or 2.
+/// The header of a request, in header version 1 or 2.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct RequestHeader {
-    /// The API key as sent, known or not.
+    /// The API key as sent, which may be unknown.
     pub api_key: i16,
     /// The version of the request.
     pub api_version: i16,
-    /// What the answer repeats.
+    /// The id that the response repeats.
     pub correlation_id: i32,
-    /// The client's name for itself.
+    /// The client id.
     pub client_id: Option<String>,
 }
 
 impl RequestHeader {
-    /// Reads the header; its own version follows from key and version. An unknown key is read as version 1, so that
-    /// the caller can refuse it by name.
+    /// Reads the header, whose version depends on the API key and version. An unknown key is read as header version 1,
+    /// so that the caller can name it in the error.
     ///
     /// # Errors
-    /// When the frame is too short or malformed.
+    /// Fails if the frame is too short or malformed.
     #[inline]
     pub fn read(input: &mut Reader) -> Result<RequestHeader, DecodeError> {
         let api_key = input.i16()?;
         let api_version = input.i16()?;
         let correlation_id = input.i32()?;
-        // The client id keeps its two-byte length even in the flexible header: brokers read it before they know more.
+        // The client id has a two-byte length even in a flexible header, because brokers read it before they know the
+        // version.
         let client_id = input.text_len(false, false)?.map(|len| input.text(len)).transpose()?;
         if ApiKey::from_code(api_key).is_some_and(|key| key.is_flexible(api_version)) {
             input.skip_tags()?;
@@ -50,25 +51,25 @@ impl RequestHeader {
     }
 }
 
-/// A request header as it lies in its frame: what a server reads of every request, without a copy of the name that
-/// hardly ever changes.
+/// A request header that refers to its frame. The server reads one for every request, so it avoids copying the client
+/// id, which rarely changes.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct HeaderView {
-    /// The API key as sent, known or not.
+    /// The API key as sent, which may be unknown.
     pub api_key: i16,
     /// The version of the request.
     pub api_version: i16,
-    /// What the answer repeats.
+    /// The id that the response repeats.
     pub correlation_id: i32,
-    /// The client's name for itself, not yet known to be text.
+    /// The client id, not yet validated as UTF-8.
     pub client_id: Option<Bytes>,
 }
 
 impl HeaderView {
-    /// Reads what [`RequestHeader::read`] reads.
+    /// Reads the same fields as [`RequestHeader::read`].
     ///
     /// # Errors
-    /// When the frame is too short or malformed.
+    /// Fails if the frame is too short or malformed.
     #[inline]
     pub fn read(input: &mut Reader) -> Result<HeaderView, DecodeError> {
         let api_key = input.i16()?;
@@ -91,10 +92,10 @@ pub fn write_response_header(out: &mut Writer, key: ApiKey, api_version: i16, co
     }
 }
 
-/// Reads a response header and gives its correlation id.
+/// Reads a response header and returns its correlation id.
 ///
 /// # Errors
-/// When the frame is too short.
+/// Fails if the frame is too short.
 #[inline]
 pub fn read_response_header(input: &mut Reader, key: ApiKey, api_version: i16) -> Result<i32, DecodeError> {
     let correlation_id = input.i32()?;
@@ -109,7 +110,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_header_reads_alike_in_place_and_copied() {
+    fn header_view_matches_owned_header() {
         for (api_key, api_version) in [(0, 3), (0, 9), (18, 3), (999, 0)] {
             for client_id in [None, Some("client".to_owned())] {
                 let header = RequestHeader { api_key, api_version, correlation_id: 7, client_id };

@@ -1,7 +1,8 @@
-//! Message sets of magic 0 and 1, read only: old segments still hold them, no client may send them any more (KIP-724).
+//! Read-only support for message sets of magic 0 and 1. Old segments can still contain them, but clients can no longer
+//! send them (KIP-724).
 //!
-//! A message is its own "batch"; a compressed one wraps a message set. Inner offsets are absolute in magic 0 and
-//! relative in magic 1, where the wrapper bears the offset of the *last* inner message (KIP-31).
+//! Each message is its own batch, and a compressed message wraps a message set. Inner offsets are absolute in magic 0.
+//! In magic 1 they are relative, and the wrapper has the offset of the *last* inner message (KIP-31).
 
 use crate::batch::{BatchError, LOG_OVERHEAD, MAGIC_OFFSET, TimestampType};
 use crate::compression::{self, Codec};
@@ -11,14 +12,14 @@ const CRC_OFFSET: usize = 12;
 const ATTRIBUTES_OFFSET: usize = 17;
 const TIMESTAMP_OFFSET: usize = 18;
 
-/// A message as it stands in the set, a compressed wrapper not opened.
+/// A message as stored in a message set. A compressed wrapper is not expanded.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct LegacyMessage<'a> {
     /// 0 or 1.
     pub magic: i8,
     /// The offset field: of the message, or of the last one within a wrapper.
     pub offset: Offset,
-    /// Bytes with offset and length field.
+    /// Size including the offset and length fields.
     pub size_in_bytes: usize,
     /// CRC-32 (not 32C) of everything after itself.
     pub crc: u32,
@@ -33,7 +34,7 @@ pub struct LegacyMessage<'a> {
     crc_ok: bool,
 }
 
-/// A message of the time before headers, out of its wrapper.
+/// A magic 0 or 1 message, extracted from its wrapper if it had one.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct LegacyRecord {
     /// Absolute offset.
@@ -44,9 +45,9 @@ pub struct LegacyRecord {
     pub key: Option<Vec<u8>>,
     /// The value.
     pub value: Option<Vec<u8>>,
-    /// The message's own CRC-32, within a wrapper too.
+    /// The message's own CRC-32, even inside a wrapper.
     pub crc: u32,
-    /// Whether the message matches it.
+    /// Whether the CRC matches.
     pub is_valid: bool,
 }
 
@@ -63,14 +64,14 @@ fn i64_at(bytes: &[u8], at: usize) -> Option<i64> {
 }
 
 impl<'a> LegacyMessage<'a> {
-    /// Smallest possible message: magic 0, no key, no value.
+    /// Size of the smallest message: magic 0 without key or value.
     pub const MIN_SIZE: usize = LOG_OVERHEAD + 14;
 
-    /// Reads the whole message at the front of `bytes`.
+    /// Parses the message at the start of `bytes`.
     ///
     /// # Errors
-    /// [`BatchError`] if it is cut short, impossible or of another magic. A wrong CRC is not an error here:
-    /// see [`LegacyMessage::is_valid`].
+    /// [`BatchError`] if it is truncated, has an invalid length, or has another magic. A wrong CRC is not an error: see
+    /// [`LegacyMessage::is_valid`].
     pub fn parse(bytes: &'a [u8]) -> Result<LegacyMessage<'a>, BatchError> {
         let short = |needed| BatchError::Truncated { needed, have: bytes.len() };
         let offset = i64_at(bytes, 0).ok_or(short(Self::MIN_SIZE))?;
@@ -118,10 +119,10 @@ impl<'a> LegacyMessage<'a> {
         self.crc_ok
     }
 
-    /// The codec of a wrapper; [`Codec::None`] for a plain message.
+    /// Returns the codec of a wrapper, or [`Codec::None`] for a plain message.
     ///
     /// # Errors
-    /// [`BatchError::UnknownCodec`] for zstd and above: they came with magic 2.
+    /// [`BatchError::UnknownCodec`] for zstd and higher ids, which require magic 2.
     pub fn codec(&self) -> Result<Codec, BatchError> {
         let bits = i16::from(self.attributes & 0x07);
         match Codec::from_id(bits) {
@@ -130,7 +131,7 @@ impl<'a> LegacyMessage<'a> {
         }
     }
 
-    /// What the timestamp means; magic 0 has none and counts as CreateTime.
+    /// Returns the timestamp type. Magic 0 has no timestamp and counts as CreateTime.
     pub const fn timestamp_type(&self) -> TimestampType {
         if self.magic == 1 && self.attributes & 0x08 != 0 {
             TimestampType::LogAppendTime
@@ -139,10 +140,10 @@ impl<'a> LegacyMessage<'a> {
         }
     }
 
-    /// The messages within: the wrapped ones with absolute offsets, or the message itself.
+    /// Returns the wrapped messages with absolute offsets, or the message itself if it is not compressed.
     ///
     /// # Errors
-    /// [`BatchError`] if the wrapper does not decompress within `limit`, or holds wrappers or malformed messages.
+    /// [`BatchError`] if the wrapper cannot be decompressed within `limit`, or contains wrappers or malformed messages.
     pub fn records(&self, limit: usize) -> Result<Vec<LegacyRecord>, BatchError> {
         let own = |m: &LegacyMessage<'_>, timestamp| LegacyRecord {
             offset: m.offset,
@@ -168,10 +169,10 @@ impl<'a> LegacyMessage<'a> {
         while !rest.is_empty() {
             let message = LegacyMessage::parse(rest)?;
             if message.codec()? != Codec::None {
-                return Err(bad("a wrapper within a wrapper"));
+                return Err(bad("a compressed wrapper contains another wrapper"));
             }
             if message.magic != self.magic {
-                return Err(bad("a message of another magic than its wrapper"));
+                return Err(bad("a message has a different magic than its wrapper"));
             }
             let timestamp = match self.timestamp_type() {
                 TimestampType::LogAppendTime => self.timestamp,
@@ -199,7 +200,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn any_bytes_are_refused_or_read_without_a_panic(mut bytes in proptest::collection::vec(any::<u8>(), 26..120), magic in 0u8..2) {
+        fn arbitrary_bytes_never_panic(mut bytes in proptest::collection::vec(any::<u8>(), 26..120), magic in 0u8..2) {
             let length = (bytes.len() - 12) as i32;
             bytes[8..12].copy_from_slice(&length.to_be_bytes());
             bytes[16] = magic;

@@ -1,7 +1,9 @@
-//! Bytes to messages and back: frames, headers, record batches, persisted records. No sockets, no files.
+//! Encodes and decodes the Kafka protocol: frames, headers, record batches and persisted records. This crate does no
+//! I/O.
 //!
-//! Every message is declared once, in `messages/` or `records/`, by the macro of `schema`; `codec` has the primitives.
-//! A decoder bounds every length by what is left of its frame, and the whole by a budget, before it allocates.
+//! Every message is declared once, in `messages/` or `records/`, with the macros in `schema`. `codec` has the primitive
+//! types. Before it allocates, a decoder checks each length against the rest of its frame, and the total against a
+//! memory budget.
 
 pub mod api;
 pub mod batch;

@@ -1,4 +1,4 @@
-//! Every message of the protocol that this build speaks, a file an API, declared from Kafka 4.4 schemas.
+//! The protocol messages that this build supports, with one file per API, declared from the Kafka 4.4 schemas.
 
 pub mod add_offsets_to_txn;
 pub mod add_partitions_to_txn;

@@ -1,5 +1,6 @@
-//! Records that Kafka persists in its own topics: the metadata log, `__consumer_offsets`, `__transaction_state`,
-//! `__share_group_state`, `__remote_log_metadata`, control records, and what classic consumers carry through the group protocol. Encoding only; no meaning.
+//! Encodings of the records that Kafka persists: the metadata log, `__consumer_offsets`, `__transaction_state`,
+//! `__share_group_state`, `__remote_log_metadata`, control records, and the payloads of the classic consumer protocol.
+//! Other crates interpret them.
 
 pub mod consumer_assignment;
 pub mod consumer_group;

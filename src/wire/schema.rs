@@ -1,5 +1,5 @@
-//! What a message is made of: fields in their versions, and how each kind of value is written and read. `macros` declares
-//! messages from these.
+//! The building blocks of a message: versioned fields, and the encoding of each value type. `macros` declares messages
+//! from them.
 
 mod macros;
 
@@ -26,13 +26,13 @@ impl Versions {
     /// No version.
     pub const NEVER: Versions = Versions { from: i16::MAX, to: i16::MIN };
 
-    /// Whether `version` lies inside.
+    /// Returns whether the range contains `version`.
     pub const fn has(self, version: i16) -> bool {
         self.from <= version && version <= self.to
     }
 }
 
-/// What the schema says of one field.
+/// The schema of one field.
 #[derive(Clone, Copy, Debug)]
 pub struct Field {
     /// Versions in which the field exists.
@@ -44,12 +44,12 @@ pub struct Field {
 }
 
 impl Field {
-    /// Whether the field stands in line (not tagged) in this version.
+    /// Returns whether the field is present and not tagged in this version.
     pub const fn inline(&self, version: i16) -> bool {
         self.versions.has(version) && !self.tagged(version)
     }
 
-    /// Whether the field is a tagged one in this version.
+    /// Returns whether the field is tagged in this version.
     pub const fn tagged(&self, version: i16) -> bool {
         match self.tag {
             Some((_, versions)) => versions.has(version),
@@ -62,7 +62,7 @@ impl Field {
     }
 }
 
-/// What an encoder or decoder must know beside the value.
+/// The context for encoding or decoding a value.
 #[derive(Clone, Copy, Debug)]
 pub struct Ctx {
     /// The message's version.
@@ -71,34 +71,35 @@ pub struct Ctx {
     pub flexible: bool,
     /// Whether the value may be null here.
     pub nullable: bool,
-    /// Whether it stands among the tagged fields, where a struct that is null is another byte.
+    /// Whether the value is a tagged field, where a null struct has a different marker byte.
     pub tagged: bool,
 }
 
-/// A value that has a place in a message.
+/// A value that can be part of a message.
 pub trait Wire: Sized {
     /// Appends the value.
     fn encode(&self, out: &mut Writer, ctx: Ctx);
-    /// Takes the value.
+    /// Reads the value.
     ///
     /// # Errors
-    /// When the bytes are not such a value.
+    /// Fails if the bytes are not a valid value.
     fn decode(input: &mut Reader, ctx: Ctx) -> Result<Self, DecodeError>;
-    /// The value as Kafka's JSON converters print it.
+    /// Returns the value as Kafka's JSON converters print it.
     fn json(&self, ctx: Ctx) -> Value;
-    /// Tells every error code in it; `is_code` when the value itself is one.
+    /// Calls the callback with every non-zero error code in the value. `is_code` means that the value itself is an
+    /// error code.
     #[allow(unused_variables)]
-    fn error_codes(&self, is_code: bool, tell: &mut dyn FnMut(i16)) {}
+    fn error_codes(&self, is_code: bool, visit: &mut dyn FnMut(i16)) {}
 }
 
 /// A value that has a null form.
 pub trait Nullable: Wire {
     /// Appends the value or its null.
     fn encode_opt(value: Option<&Self>, out: &mut Writer, ctx: Ctx);
-    /// Takes the value or its null.
+    /// Reads the value or its null form.
     ///
     /// # Errors
-    /// When the bytes are neither.
+    /// Fails if the bytes are neither.
     fn decode_opt(input: &mut Reader, ctx: Ctx) -> Result<Option<Self>, DecodeError>;
 }
 
@@ -122,9 +123,9 @@ macro_rules! fixed {
 fixed! {
     i8, i8 {}
     i16, i16 {
-        fn error_codes(&self, is_code: bool, tell: &mut dyn FnMut(i16)) {
+        fn error_codes(&self, is_code: bool, visit: &mut dyn FnMut(i16)) {
             if is_code && *self != 0 {
-                tell(*self);
+                visit(*self);
             }
         }
     }
@@ -218,8 +219,8 @@ impl<T: Wire> Wire for Vec<T> {
     fn json(&self, ctx: Ctx) -> Value {
         json_array(self.len(), &|at| self[at].json(ctx))
     }
-    fn error_codes(&self, _: bool, tell: &mut dyn FnMut(i16)) {
-        self.iter().for_each(|item| item.error_codes(false, tell));
+    fn error_codes(&self, _: bool, visit: &mut dyn FnMut(i16)) {
+        self.iter().for_each(|item| item.error_codes(false, visit));
     }
 }
 
@@ -261,14 +262,14 @@ impl<T: Nullable + Default> Wire for Option<T> {
     fn json(&self, ctx: Ctx) -> Value {
         self.as_ref().map_or(Value::Null, |value| value.json(ctx))
     }
-    fn error_codes(&self, _: bool, tell: &mut dyn FnMut(i16)) {
+    fn error_codes(&self, _: bool, visit: &mut dyn FnMut(i16)) {
         if let Some(value) = self {
-            value.error_codes(false, tell);
+            value.error_codes(false, visit);
         }
     }
 }
 
-/// Whether a field of this name is an error code: `error_code`, `partition_error_code`.
+/// Returns whether a field name denotes an error code, such as `error_code` or `partition_error_code`.
 pub(crate) const fn names_error(field: &str) -> bool {
     const END: &[u8] = b"error_code";
     matches!(field.as_bytes().split_last_chunk::<{ END.len() }>(), Some((_, end)) if {
@@ -280,7 +281,7 @@ pub(crate) const fn names_error(field: &str) -> bool {
     })
 }
 
-// What follows stands outside of the macro, so that it is compiled once and not for each of hundreds of structs.
+// These helpers are outside the macro so that they are compiled once, not for each of hundreds of structs.
 
 /// Appends tagged fields, in the order of their tags.
 #[inline(never)]
@@ -294,7 +295,7 @@ pub(crate) fn put_tagged(out: &mut Writer, mut tagged: Vec<(u32, Writer)>) {
     }
 }
 
-/// Gives each tagged field to `take`.
+/// Calls `visit` for each tagged field.
 #[inline(never)]
 pub(crate) fn read_tagged(
     input: &mut Reader,
@@ -319,7 +320,7 @@ pub(crate) fn put_json(map: &mut serde_json::Map<String, Value>, name: &str, val
     map.insert(camel(name), value.json(ctx));
 }
 
-/// `throttle_time_ms` as JSON writes it: `throttleTimeMs`.
+/// Converts a field name to its JSON form: `throttle_time_ms` becomes `throttleTimeMs`.
 pub(crate) fn camel(name: &str) -> String {
     let mut text = String::with_capacity(name.len());
     let mut upper = false;
@@ -350,17 +351,17 @@ pub trait Message: Wire + Default {
         self.encode(out, Self::ctx(version));
     }
 
-    /// The body in `version`.
+    /// Encodes the body in `version`.
     fn to_bytes(&self, version: i16) -> Bytes {
         let mut out = Writer::new();
         self.write(&mut out, version);
         out.into()
     }
 
-    /// Takes a body in `version`.
+    /// Reads a body in `version`.
     ///
     /// # Errors
-    /// When the version is unknown or the bytes are not such a message.
+    /// Fails if the version is unknown or the bytes are not a valid message.
     fn read(input: &mut Reader, version: i16) -> Result<Self, DecodeError> {
         if !Self::VERSIONS.contains(&version) {
             return Err(DecodeError::Version { message: Self::NAME, version });
@@ -368,7 +369,7 @@ pub trait Message: Wire + Default {
         Self::decode(input, Self::ctx(version))
     }
 
-    /// The message as Kafka's own JSON converter would print it in `version`.
+    /// Returns the message as Kafka's JSON converter prints it in `version`.
     fn to_json(&self, version: i16) -> Value {
         self.json(Self::ctx(version))
     }
@@ -384,10 +385,10 @@ pub trait Message: Wire + Default {
     }
 }
 
-/// A request and the answer it gets.
+/// A request type and its response type.
 pub trait Request: Message + 'static {
     /// Its API key.
     const KEY: super::api::ApiKey;
-    /// The answer.
+    /// The response type.
     type Response: Message + 'static;
 }

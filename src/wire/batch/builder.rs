@@ -1,22 +1,22 @@
-//! Building batches: for clients, coordinators, the metadata log and rebuilt batches.
+//! Builds batches for clients, coordinators and the metadata log, and rebuilds existing ones.
 
 use super::varint::{varint_len, varlong_len, write_varint, write_varlong};
 use super::{Attributes, BatchError, BatchHeader, HEADER_LEN, LOG_OVERHEAD, TimestampType, compute_crc};
 use crate::compression::{self, Compression};
 use logbus_model::{LeaderEpoch, Offset, ProducerEpoch, ProducerId, Sequence, TimestampMs};
 
-/// What stands in the header of the batch to build.
+/// The header fields of a batch to build.
 #[derive(Clone, Copy, Debug)]
 pub struct BuilderOptions {
     /// Codec and level of the body.
     pub compression: Compression,
-    /// What the timestamps mean.
+    /// The timestamp type.
     pub timestamp_type: TimestampType,
     /// Max timestamp under LogAppendTime; not used otherwise.
     pub log_append_time: TimestampMs,
     /// Offset of the first record; 0 in what a client sends.
     pub base_offset: Offset,
-    /// The leader's term; -1 in what a client sends.
+    /// The leader epoch; -1 in what a client sends.
     pub leader_epoch: LeaderEpoch,
     /// The producer, if idempotent.
     pub producer_id: ProducerId,
@@ -24,9 +24,9 @@ pub struct BuilderOptions {
     pub producer_epoch: ProducerEpoch,
     /// Sequence number of the first record.
     pub base_sequence: Sequence,
-    /// The batch belongs to a transaction.
+    /// Whether the batch belongs to a transaction.
     pub transactional: bool,
-    /// The batch holds control records.
+    /// Whether the batch contains control records.
     pub control: bool,
 }
 
@@ -47,7 +47,7 @@ impl Default for BuilderOptions {
     }
 }
 
-/// A record to write: what [`BatchBuilder::append`] takes.
+/// A record for [`BatchBuilder::append`].
 #[derive(Clone, Copy, Debug, Default)]
 pub struct RecordToWrite<'a> {
     /// Milliseconds since the epoch.
@@ -80,31 +80,31 @@ pub struct BatchBuilder {
 }
 
 impl BatchBuilder {
-    /// An empty batch.
+    /// Creates an empty batch.
     pub fn new(options: BuilderOptions) -> BatchBuilder {
         BatchBuilder::with_capacity(options, HEADER_LEN)
     }
 
-    /// An empty batch with room for so many bytes, header included.
+    /// Creates an empty batch with a capacity of `bytes`, including the header.
     pub fn with_capacity(options: BuilderOptions, bytes: usize) -> BatchBuilder {
-        // The header's place is kept free so that an uncompressed batch is built in one buffer.
+        // Reserve space for the header, so that an uncompressed batch is built in one buffer.
         let mut body = Vec::with_capacity(bytes.max(HEADER_LEN));
         body.resize(HEADER_LEN, 0);
         let max_timestamp = TimestampMs::NONE;
         BatchBuilder { options, body, base_timestamp: None, max_timestamp, last_offset_delta: -1, count: 0 }
     }
 
-    /// Number of records so far.
+    /// Returns the number of records so far.
     pub const fn len(&self) -> usize {
         self.count as usize
     }
 
-    /// Whether no record was appended.
+    /// Returns whether no record was appended.
     pub const fn is_empty(&self) -> bool {
         self.count == 0
     }
 
-    /// Bytes of the batch so far, before compression.
+    /// Returns the size of the batch so far, before compression.
     pub fn uncompressed_size(&self) -> usize {
         self.body.len()
     }
@@ -114,9 +114,9 @@ impl BatchBuilder {
         self.append_at(self.last_offset_delta + 1, record);
     }
 
-    /// Appends a record at a given distance from the base offset, which must grow from record to record.
+    /// Appends a record with the given offset delta, which must increase from record to record.
     pub fn append_at(&mut self, offset_delta: i32, record: &RecordToWrite<'_>) {
-        debug_assert!(offset_delta > self.last_offset_delta, "offsets grow within a batch");
+        debug_assert!(offset_delta > self.last_offset_delta, "offsets increase within a batch");
         let base = *self.base_timestamp.get_or_insert(record.timestamp);
         let timestamp_delta = record.timestamp.0.wrapping_sub(base.0);
         write_varint(&mut self.body, record_body_len(timestamp_delta, offset_delta, record) as i32);
@@ -135,7 +135,7 @@ impl BatchBuilder {
         self.count += 1;
     }
 
-    /// Upper bound of the bytes that `record` would add.
+    /// Returns an upper bound of the bytes that `record` would add.
     pub fn record_size_bound(record: &RecordToWrite<'_>) -> usize {
         let body = record_body_len(i64::MIN, i32::MAX, record);
         body + varint_len(body as i32)
@@ -144,7 +144,7 @@ impl BatchBuilder {
     /// Compresses the body and completes the header.
     ///
     /// # Errors
-    /// [`BatchError`] if the codec fails or the batch passes the format's 2 GiB.
+    /// [`BatchError`] if compression fails or the batch exceeds the format's 2 GiB limit.
     pub fn build(self) -> Result<Vec<u8>, BatchError> {
         let BatchBuilder { options, mut body, base_timestamp, max_timestamp, last_offset_delta, count } = self;
         if options.compression.codec != compression::Codec::None {
@@ -228,7 +228,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn what_is_built_is_read_with_every_codec(records in records(), codec in 0i16..5) {
+        fn batches_round_trip_with_every_codec(records in records(), codec in 0i16..5) {
             let codec = Codec::from_id(codec).unwrap();
             let mut builder = BatchBuilder::new(BuilderOptions {
                 compression: Compression::of(codec),
@@ -260,7 +260,7 @@ mod tests {
         }
 
         #[test]
-        fn a_mangled_body_is_an_error_or_other_records_never_a_panic(
+        fn corrupt_body_never_panics(
             records in records(), at in any::<proptest::sample::Index>(), to in any::<u8>()
         ) {
             let mut builder = BatchBuilder::new(BuilderOptions::default());

@@ -3,7 +3,7 @@
 use super::{BatchBuilder, BatchError, BuilderOptions, RecordToWrite};
 use logbus_model::{LeaderEpoch, Offset, ProducerEpoch, ProducerId, TimestampMs};
 
-/// What a control record says (`ControlRecordType`); its key is version and type.
+/// The type of a control record (`ControlRecordType`). The record's key contains a version and this type.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 #[allow(missing_docs)]
 pub enum ControlRecordType {
@@ -18,7 +18,7 @@ pub enum ControlRecordType {
 }
 
 impl ControlRecordType {
-    /// The number on the wire.
+    /// Returns the id on the wire.
     pub const fn id(self) -> i16 {
         match self {
             ControlRecordType::Abort => 0,
@@ -32,7 +32,7 @@ impl ControlRecordType {
         }
     }
 
-    /// The type for a number.
+    /// Returns the type with this id.
     pub const fn from_id(id: i16) -> ControlRecordType {
         match id {
             0 => ControlRecordType::Abort,
@@ -46,7 +46,7 @@ impl ControlRecordType {
         }
     }
 
-    /// The name as Kafka's tools print it.
+    /// Returns the name that Kafka's tools print.
     pub const fn name(self) -> &'static str {
         match self {
             ControlRecordType::Abort => "ABORT",
@@ -60,10 +60,10 @@ impl ControlRecordType {
         }
     }
 
-    /// Reads the key of a control record: version (any not below 0), then type.
+    /// Parses the key of a control record: any non-negative version, followed by the type.
     ///
     /// # Errors
-    /// [`BatchError::BadRecord`] if the key is not four bytes or more.
+    /// [`BatchError::BadRecord`] if the key is shorter than four bytes or has a negative version.
     pub fn from_key(key: Option<&[u8]>) -> Result<ControlRecordType, BatchError> {
         match key {
             Some([v0, v1, t0, t1, ..]) if i16::from_be_bytes([*v0, *v1]) >= 0 => {
@@ -73,17 +73,17 @@ impl ControlRecordType {
         }
     }
 
-    /// The key that goes with the type: version 0, type.
+    /// Returns the record key for this type, with version 0.
     pub const fn key(self) -> [u8; 4] {
         let id = self.id().to_be_bytes();
         [0, 0, id[0], id[1]]
     }
 }
 
-/// The end of a transaction on one partition (`EndTransactionMarker`).
+/// The marker that ends a transaction on one partition (`EndTransactionMarker`).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct EndTxnMarker {
-    /// Commit, or abort.
+    /// `true` for a commit, `false` for an abort.
     pub committed: bool,
     /// The transaction coordinator's epoch.
     pub coordinator_epoch: i32,
@@ -108,14 +108,14 @@ impl EndTxnMarker {
         }
     }
 
-    /// The record value: version 0, coordinator epoch.
+    /// Returns the record value: version 0 and the coordinator epoch.
     pub const fn value(self) -> [u8; 6] {
         let epoch = self.coordinator_epoch.to_be_bytes();
         [0, 0, epoch[0], epoch[1], epoch[2], epoch[3]]
     }
 }
 
-/// The control batch that ends a producer's transaction on a partition, ready to append.
+/// Builds the control batch that ends a producer's transaction on a partition.
 pub fn end_txn_batch(
     producer_id: ProducerId,
     producer_epoch: ProducerEpoch,
@@ -144,7 +144,7 @@ mod tests {
     use crate::batch::{RecordsIter, validate_crc};
 
     #[test]
-    fn a_marker_batch_reads_back_as_the_marker() {
+    fn marker_batch_round_trips() {
         let marker = EndTxnMarker { committed: false, coordinator_epoch: 12 };
         let batch = end_txn_batch(ProducerId(5), ProducerEpoch(1), marker, TimestampMs(9), Offset(3), LeaderEpoch(2));
         let header = validate_crc(&batch).unwrap();

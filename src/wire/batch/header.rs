@@ -1,34 +1,34 @@
-//! The 61-byte header of a batch: reading, checking and stamping.
+//! Parses, validates and updates the 61-byte header of a batch.
 
 use crate::compression::{Codec, CompressionError};
 use logbus_model::{LeaderEpoch, Offset, ProducerEpoch, ProducerId, Sequence, TimestampMs};
 
-/// Bytes of the offset and length fields that stand before every entry of a log, whatever its magic.
+/// Size of the offset and length fields that precede every log entry, for any magic.
 pub const LOG_OVERHEAD: usize = 12;
-/// Where the length field stands.
+/// Position of the length field.
 pub const LENGTH_OFFSET: usize = 8;
-/// Where the magic byte stands, in every version of the format.
+/// Position of the magic byte, in every version of the format.
 pub const MAGIC_OFFSET: usize = 16;
-/// Bytes of a magic-2 header: the first record follows.
+/// Size of a magic-2 header, which is followed by the first record.
 pub const HEADER_LEN: usize = 61;
 
 const CRC_OFFSET: usize = 17;
 const ATTRIBUTES_OFFSET: usize = 21;
 const MAX_TIMESTAMP_OFFSET: usize = 35;
 
-/// Why bytes are not a good batch.
+/// An invalid record batch.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum BatchError {
     /// Fewer bytes than the batch needs.
-    #[error("the batch is cut short: {have} bytes of {needed}")]
+    #[error("the batch is truncated: {have} of {needed} bytes")]
     Truncated {
         /// Bytes that the batch needs.
         needed: usize,
-        /// Bytes that there are.
+        /// Bytes available.
         have: usize,
     },
     /// The length field is smaller than a header or larger than allowed.
-    #[error("the batch length {0} is not possible")]
+    #[error("invalid batch length {0}")]
     BadLength(i32),
     /// Not magic 2.
     #[error("the batch has magic {0}, expected 2")]
@@ -42,22 +42,22 @@ pub enum BatchError {
         computed: u32,
     },
     /// Codec bits 5, 6 or 7.
-    #[error("the batch names compression codec {0}, which does not exist")]
+    #[error("the batch uses unknown compression codec {0}")]
     UnknownCodec(i16),
-    /// A record that does not parse or lies outside its batch.
+    /// A record cannot be parsed or extends beyond its batch.
     #[error("record {index} of the batch is malformed: {reason}")]
     BadRecord {
         /// Its index in the batch.
         index: i32,
-        /// What is wrong.
+        /// The problem with the record.
         reason: &'static str,
     },
-    /// The body does not decompress, or grows past the limit.
+    /// The body cannot be decompressed, or exceeds the size limit.
     #[error(transparent)]
     Compression(#[from] CompressionError),
 }
 
-/// What a record's timestamp means (`message.timestamp.type`).
+/// The source of a record's timestamp (`message.timestamp.type`).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum TimestampType {
     /// The producer's time.
@@ -76,7 +76,7 @@ impl Attributes {
     const CONTROL: i16 = 0x20;
     const DELETE_HORIZON: i16 = 0x40;
 
-    /// The bits for a new batch.
+    /// Creates the attributes of a new batch.
     pub const fn new(codec: Codec, timestamps: TimestampType, transactional: bool, control: bool) -> Attributes {
         let mut bits = codec.id();
         if matches!(timestamps, TimestampType::LogAppendTime) {
@@ -91,12 +91,12 @@ impl Attributes {
         Attributes(bits)
     }
 
-    /// The raw codec bits, which may name no codec.
+    /// Returns the raw codec bits, which may be invalid.
     pub const fn codec_bits(self) -> i16 {
         self.0 & 0x07
     }
 
-    /// What the timestamps mean.
+    /// Returns the timestamp type.
     pub const fn timestamp_type(self) -> TimestampType {
         if self.0 & Self::LOG_APPEND_TIME != 0 { TimestampType::LogAppendTime } else { TimestampType::CreateTime }
     }
@@ -106,7 +106,7 @@ impl Attributes {
         self.0 & Self::TRANSACTIONAL != 0
     }
 
-    /// Whether the batch holds control records: markers, never shown to applications.
+    /// Whether the batch contains control records, which applications never see.
     pub const fn is_control(self) -> bool {
         self.0 & Self::CONTROL != 0
     }
@@ -120,7 +120,7 @@ impl Attributes {
         Attributes(self.0 | Self::DELETE_HORIZON)
     }
 
-    /// Those of a batch whose records are all gone: no codec, and nothing left to go.
+    /// Returns the attributes for a batch with all records removed: no codec and no delete horizon.
     pub(super) const fn without_records(self) -> Attributes {
         Attributes(self.0 & !(Self::DELETE_HORIZON | 0x07))
     }
@@ -138,9 +138,9 @@ impl Attributes {
 pub struct BatchHeader {
     /// Offset of the first record; 0 in what a producer sends.
     pub base_offset: Offset,
-    /// The length field: bytes after itself.
+    /// The length field: the number of bytes that follow it.
     pub length: i32,
-    /// The leader's term when it was appended.
+    /// The leader epoch in which the batch was appended.
     pub leader_epoch: LeaderEpoch,
     /// CRC-32C of everything from the attributes on.
     pub crc: u32,
@@ -148,7 +148,7 @@ pub struct BatchHeader {
     pub attributes: Attributes,
     /// Last offset minus base offset.
     pub last_offset_delta: i32,
-    /// Timestamp that the records' deltas count from, or the delete horizon.
+    /// The timestamp that the records' deltas are relative to, or the delete horizon.
     pub base_timestamp: TimestampMs,
     /// Largest timestamp of the records.
     pub max_timestamp: TimestampMs,
@@ -175,10 +175,10 @@ fn i64_at(b: &[u8], at: usize) -> i64 {
 }
 
 impl BatchHeader {
-    /// Reads the header at the front of `bytes`, which may hold less than the whole batch, or more.
+    /// Parses the header at the start of `bytes`, which may be shorter or longer than the batch.
     ///
     /// # Errors
-    /// [`BatchError`] if 61 bytes are not there, the magic is not 2 or the length field is impossible.
+    /// [`BatchError`] if there are fewer than 61 bytes, the magic is not 2, or the length is invalid.
     pub fn parse(bytes: &[u8]) -> Result<BatchHeader, BatchError> {
         if bytes.len() < HEADER_LEN {
             return Err(BatchError::Truncated { needed: HEADER_LEN, have: bytes.len() });
@@ -207,7 +207,7 @@ impl BatchHeader {
         })
     }
 
-    /// The header as 61 bytes, with the stored CRC as it is.
+    /// Encodes the header as 61 bytes, without recomputing the CRC.
     pub fn encode(&self) -> [u8; HEADER_LEN] {
         let mut out = [0u8; HEADER_LEN];
         out[0..8].copy_from_slice(&self.base_offset.0.to_be_bytes());
@@ -226,22 +226,22 @@ impl BatchHeader {
         out
     }
 
-    /// Bytes of the whole batch, header and length field included.
+    /// Returns the size of the whole batch, including the header.
     pub const fn size_in_bytes(&self) -> usize {
         self.length as usize + LOG_OVERHEAD
     }
 
-    /// Offset of the last record; saturates where hostile fields would overflow.
+    /// Returns the offset of the last record. Saturates if malicious fields would overflow.
     pub const fn last_offset(&self) -> Offset {
         Offset(self.base_offset.0.saturating_add(self.last_offset_delta as i64))
     }
 
-    /// The offset that follows the batch.
+    /// Returns the offset that follows the batch.
     pub const fn next_offset(&self) -> Offset {
         Offset(self.last_offset().0.saturating_add(1))
     }
 
-    /// Sequence number of the last record, or [`Sequence::NONE`].
+    /// Returns the sequence number of the last record, or [`Sequence::NONE`].
     pub fn last_sequence(&self) -> Sequence {
         if self.base_sequence == Sequence::NONE {
             Sequence::NONE
@@ -250,16 +250,16 @@ impl BatchHeader {
         }
     }
 
-    /// The codec of the body.
+    /// Returns the codec of the body.
     ///
     /// # Errors
-    /// [`BatchError::UnknownCodec`] for bits 5 to 7.
+    /// [`BatchError::UnknownCodec`] for codec ids 5 to 7.
     pub fn codec(&self) -> Result<Codec, BatchError> {
         let bits = self.attributes.codec_bits();
         Codec::from_id(bits).ok_or(BatchError::UnknownCodec(bits))
     }
 
-    /// What the timestamps mean.
+    /// Returns the timestamp type.
     pub const fn timestamp_type(&self) -> TimestampType {
         self.attributes.timestamp_type()
     }
@@ -274,23 +274,23 @@ impl BatchHeader {
         self.attributes.is_control()
     }
 
-    /// Whether a producer id stands in the batch.
+    /// Whether the batch has a producer id.
     pub const fn has_producer_id(&self) -> bool {
         self.producer_id.0 > ProducerId::NONE.0
     }
 
-    /// The time from which compaction may drop the batch's tombstones and markers, if one is set.
+    /// Returns the time from which compaction may drop the batch's tombstones and markers, if it is set.
     pub const fn delete_horizon(&self) -> Option<TimestampMs> {
         if self.attributes.has_delete_horizon() { Some(self.base_timestamp) } else { None }
     }
 
-    /// Sets timestamp type and max timestamp; the CRC is not right any more then.
+    /// Sets the timestamp type and max timestamp. This invalidates the CRC.
     pub const fn set_timestamp(&mut self, timestamps: TimestampType, max_timestamp: TimestampMs) {
         self.attributes = self.attributes.with_timestamp_type(timestamps);
         self.max_timestamp = max_timestamp;
     }
 
-    /// Writes base offset and leader epoch into a batch. Both stand outside the CRC.
+    /// Writes the base offset and leader epoch into a batch. The CRC covers neither.
     ///
     /// # Panics
     /// If `batch` is shorter than a header.
@@ -305,7 +305,7 @@ fn whole<'a>(header: &BatchHeader, bytes: &'a [u8]) -> Result<&'a [u8], BatchErr
     bytes.get(..needed).ok_or(BatchError::Truncated { needed, have: bytes.len() })
 }
 
-/// The CRC-32C that belongs into the header of `batch`, which must be exactly one batch.
+/// Computes the CRC-32C for the header of `batch`, which must be exactly one batch.
 ///
 /// # Panics
 /// If `batch` is shorter than a header.
@@ -313,10 +313,10 @@ pub fn compute_crc(batch: &[u8]) -> u32 {
     crc_fast::checksum(crc_fast::CrcAlgorithm::Crc32Iscsi, &batch[ATTRIBUTES_OFFSET..]) as u32
 }
 
-/// Parses the batch at the front of `bytes` and checks its CRC.
+/// Parses the batch at the start of `bytes` and verifies its CRC.
 ///
 /// # Errors
-/// [`BatchError`] if the batch is not whole, not magic 2 or does not match its checksum.
+/// [`BatchError`] if the batch is truncated, is not magic 2, or does not match its checksum.
 pub fn validate_crc(bytes: &[u8]) -> Result<BatchHeader, BatchError> {
     let header = BatchHeader::parse(bytes)?;
     let computed = compute_crc(whole(&header, bytes)?);
@@ -326,8 +326,8 @@ pub fn validate_crc(bytes: &[u8]) -> Result<BatchHeader, BatchError> {
     Ok(header)
 }
 
-/// Splits a buffer into its batches: header and bytes of each. Ends at the first that is not good, with its error.
-/// A tail that is cut short, as a fetch answer may have, is an error of kind [`BatchError::Truncated`].
+/// Splits a buffer into batches, yielding the header and bytes of each. Ends with the error of the first invalid batch.
+/// A partial batch at the end, as in a fetch response, yields [`BatchError::Truncated`].
 pub fn batches(bytes: &[u8]) -> impl Iterator<Item = Result<(BatchHeader, &[u8]), BatchError>> {
     let mut rest = bytes;
     std::iter::from_fn(move || {
@@ -349,7 +349,7 @@ mod tests {
     use proptest::prelude::*;
 
     #[test]
-    fn crc32c_is_castagnolis() {
+    fn crc_is_crc32c() {
         assert_eq!(crc_fast::checksum(crc_fast::CrcAlgorithm::Crc32Iscsi, b"123456789"), 0xe306_9283);
     }
 
@@ -361,7 +361,7 @@ mod tests {
         }
 
         #[test]
-        fn a_header_survives_its_bytes(mut raw in proptest::array::uniform32(any::<u8>()), tail in proptest::array::uniform29(any::<u8>())) {
+        fn header_round_trips(mut raw in proptest::array::uniform32(any::<u8>()), tail in proptest::array::uniform29(any::<u8>())) {
             raw[8..12].copy_from_slice(&100i32.to_be_bytes());
             raw[16] = 2;
             let bytes: Vec<u8> = raw.iter().chain(&tail).copied().collect();

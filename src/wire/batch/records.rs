@@ -1,4 +1,4 @@
-//! Walking the records of a batch without allocation.
+//! Iterates over the records of a batch without allocating.
 
 use super::varint::{read_varint, read_varlong};
 use super::{BatchError, BatchHeader, HEADER_LEN, TimestampType};
@@ -22,7 +22,7 @@ pub struct Record<'a> {
     pub value: Option<&'a [u8]>,
     /// The headers, in order, duplicates kept.
     pub headers: Headers<'a>,
-    /// Bytes of the record with its length prefix, in the decompressed body.
+    /// Size of the record in the decompressed body, including its length prefix.
     pub size_in_bytes: usize,
 }
 
@@ -35,7 +35,7 @@ pub struct Header<'a> {
     pub value: Option<&'a [u8]>,
 }
 
-/// Iterator over the headers of a record; checked when the record was read.
+/// Iterator over the headers of a record. They were validated when the record was read.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Default)]
 pub struct Headers<'a> {
     rest: &'a [u8],
@@ -43,12 +43,12 @@ pub struct Headers<'a> {
 }
 
 impl<'a> Headers<'a> {
-    /// Whether there are none.
+    /// Returns whether no headers remain.
     pub const fn is_empty(&self) -> bool {
         self.count == 0
     }
 
-    /// How many are left.
+    /// Returns the number of remaining headers.
     pub const fn len(&self) -> usize {
         self.count as usize
     }
@@ -83,8 +83,8 @@ fn read_header<'a>(input: &mut &'a [u8]) -> Result<Header<'a>, &'static str> {
     Ok(Header { key, value })
 }
 
-/// Iterator over the records of one batch. Fused after the first error; when `record_count` records are read,
-/// bytes left over are an error as they are to Kafka.
+/// Iterator over the records of one batch. It ends after the first error. As in Kafka, bytes that remain after
+/// `record_count` records are an error.
 #[derive(Debug)]
 pub struct RecordsIter<'a> {
     rest: &'a [u8],
@@ -96,7 +96,7 @@ pub struct RecordsIter<'a> {
 }
 
 impl<'a> RecordsIter<'a> {
-    /// Walks `body`: the decompressed bytes after the header. See [`RecordsIter::of`].
+    /// Iterates over `body`, the decompressed bytes after the header. See [`RecordsIter::of`].
     pub fn new(header: &BatchHeader, body: &'a [u8]) -> RecordsIter<'a> {
         RecordsIter {
             rest: body,
@@ -108,11 +108,10 @@ impl<'a> RecordsIter<'a> {
         }
     }
 
-    /// Walks the records of a whole batch, decompressing into `scratch` if need be.
-    /// `limit` bounds the decompressed bytes.
+    /// Iterates over the records of a whole batch, decompressing at most `limit` bytes into `scratch` if needed.
     ///
     /// # Errors
-    /// [`BatchError`] if the body does not decompress within the limit. The CRC is not checked here.
+    /// [`BatchError`] if the body cannot be decompressed within the limit. The CRC is not checked.
     pub fn of(
         header: &BatchHeader,
         batch: &'a [u8],
@@ -145,7 +144,7 @@ impl<'a> RecordsIter<'a> {
         let value_len = read_varint(&mut body).ok_or("value length")?;
         let value = take(&mut body, value_len, "value is longer than the record")?;
         let count = read_varint(&mut body).ok_or("header count")?;
-        // A header takes two bytes at least, so that the count cannot run ahead of the bytes.
+        // A header takes at least two bytes, which limits the count.
         if count < 0 || count as usize > body.len() / 2 {
             return Err("header count");
         }
@@ -169,8 +168,8 @@ impl<'a> RecordsIter<'a> {
     }
 }
 
-/// The largest timestamp of a batch's records, which are not compressed; `None` where they cannot be walked. Looks at the
-/// length and the time of each, and at nothing else.
+/// Returns the largest record timestamp of an uncompressed batch body, or `None` if the records cannot be parsed. Reads
+/// only the length and timestamp of each record.
 pub fn max_timestamp(header: &BatchHeader, mut body: &[u8]) -> Option<TimestampMs> {
     let (mut latest, mut left) = (None, usize::try_from(header.record_count).ok()?);
     while left > 0 {
@@ -184,22 +183,22 @@ pub fn max_timestamp(header: &BatchHeader, mut body: &[u8]) -> Option<TimestampM
     latest.map(|delta| header.base_timestamp + delta)
 }
 
-/// How many records in a row begin as a short one does, and so have its size and time: the processor runs ahead through them, and
-/// waits for no length.
+/// Counts the consecutive records that start with the same bytes as a short record, and so have the same size and
+/// timestamp. With a fixed stride, the CPU can read ahead without waiting for each length.
 #[inline]
 fn begin_alike(head: [u8; 4], size: usize, body: &[u8]) -> usize {
     let mask = if head[0] < 0x80 { 0x00ff_ffff } else { u32::MAX };
     let is_alike = |record: &[u8]| {
         record.first_chunk().is_some_and(|its| (u32::from_le_bytes(*its) ^ u32::from_le_bytes(head)) & mask == 0)
     };
-    // Chunks cost a division, which records of all sizes must not pay.
+    // `chunks_exact` costs a division, which batches with varying record sizes should not pay.
     if size < head.len() || !is_alike(body) {
         return 0;
     }
     body.chunks_exact(size).take_while(|record| is_alike(record)).count()
 }
 
-/// Time of the first record, and what is behind it.
+/// Returns the timestamp delta of the first record, and the bytes after the record.
 fn any_record(mut body: &[u8]) -> Option<(i64, &[u8])> {
     let size = usize::try_from(read_varint(&mut body)?).ok()?;
     let (record, rest) = body.split_at_checked(size)?;
@@ -207,7 +206,8 @@ fn any_record(mut body: &[u8]) -> Option<(i64, &[u8])> {
     Some((read_varlong(&mut record.get(1..)?)?, rest))
 }
 
-/// The same for a record whose length takes one byte or two and whose time takes one, as nearly all do: one look at memory.
+/// Fast path of `read_timestamp_delta` that needs one memory load. It handles a one- or two-byte length and a one-byte
+/// timestamp delta, which covers nearly all records.
 #[inline]
 fn short_record(body: &[u8]) -> Option<(i64, &[u8])> {
     let word = u64::from_le_bytes(*body.first_chunk()?);
@@ -217,7 +217,7 @@ fn short_record(body: &[u8]) -> Option<(i64, &[u8])> {
         _ => return None,
     };
     let time = (word >> (8 * (taken + 1))) & 0xff;
-    // The lowest bit is the sign; two bytes are the least that a record with a time has.
+    // The lowest bit is the sign. A record with a timestamp has at least two bytes.
     if time >= 0x80 || raw & 1 != 0 || raw < 4 {
         return None;
     }
@@ -257,7 +257,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn the_largest_time_is_found_among_runs_of_records_that_are_alike(
+        fn finds_max_timestamp_among_runs_of_similar_records(
             runs in proptest::collection::vec((1usize..5, prop_oneof![0usize..3, 56usize..60, Just(9000)], -70i64..300), 1..12),
         ) {
             let mut builder = crate::batch::BatchBuilder::new(Default::default());
@@ -275,12 +275,12 @@ mod tests {
         }
 
         #[test]
-        fn the_short_way_to_a_records_time_finds_what_the_long_one_does(
+        fn timestamp_fast_path_matches_slow_path(
             mut body in proptest::collection::vec(any::<u8>(), 0..300),
             size in 0u8..=255,
             second in 0u8..4,
         ) {
-            // Lengths that fit are rare by chance.
+            // Random bytes rarely form a valid length.
             body.iter_mut().zip([size, second]).for_each(|(byte, wanted)| *byte = wanted);
             if let Some(found) = short_record(&body) {
                 prop_assert_eq!(Some(found), any_record(&body));

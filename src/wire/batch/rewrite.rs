@@ -1,16 +1,16 @@
-//! A batch with some of its records: what compaction leaves of it. Offsets, sequences, epoch and producer stay as they are,
-//! so that neither readers nor producers see a difference but for the records that are gone (`MemoryRecords.filterTo`).
+//! Rewrites a batch with a subset of its records, for compaction (`MemoryRecords.filterTo`). Offsets, sequence numbers,
+//! epoch and producer are preserved, so consumers and producers only notice the removed records.
 
 use super::varint::{read_varint, read_varlong, varint_len, varlong_len, write_varint, write_varlong};
 use super::{BatchError, BatchHeader, HEADER_LEN, LOG_OVERHEAD, TimestampType, compute_crc};
 use crate::compression::{self, Codec, Compression};
 use logbus_model::TimestampMs;
 
-/// Builds what is left of a batch, record by record.
+/// Builds the filtered batch, record by record.
 #[derive(Debug)]
 pub struct BatchRewriter {
     header: BatchHeader,
-    /// What a record's time counts from is moved by so much.
+    /// Adjustment of each timestamp delta for the new base timestamp.
     shift: i64,
     out: Vec<u8>,
     count: i32,
@@ -18,8 +18,8 @@ pub struct BatchRewriter {
 }
 
 impl BatchRewriter {
-    /// For a batch of which nothing was kept yet. `horizon` is the time from which its tombstones and markers may go, where
-    /// it is set now; one that the batch has is kept without it.
+    /// Creates a rewriter with no records. `horizon` sets a new delete horizon, the time from which tombstones and
+    /// markers may be removed. With `None`, an existing horizon is kept.
     pub fn new(header: &BatchHeader, horizon: Option<TimestampMs>) -> BatchRewriter {
         let mut header = *header;
         let base = header.base_timestamp;
@@ -36,10 +36,10 @@ impl BatchRewriter {
         }
     }
 
-    /// Keeps a record: its bytes with their length, as they stand in the decompressed body, and its time.
+    /// Keeps a record, given its length-prefixed bytes from the decompressed body and its timestamp.
     ///
     /// # Errors
-    /// [`BatchError::BadRecord`] if these are not the bytes of a record.
+    /// [`BatchError::BadRecord`] if the bytes are not a valid record.
     pub fn keep(&mut self, raw: &[u8], timestamp: TimestampMs) -> Result<(), BatchError> {
         if self.shift == 0 {
             self.out.extend_from_slice(raw);
@@ -52,15 +52,16 @@ impl BatchRewriter {
         Ok(())
     }
 
-    /// How many records were kept.
+    /// Returns the number of records kept.
     pub const fn kept(&self) -> i32 {
         self.count
     }
 
-    /// The batch, compressed as it was. Without a record it is a header that tells where its producer stands.
+    /// Returns the batch, compressed with its original codec. Without records, it is only a header, which preserves the
+    /// producer's state.
     ///
     /// # Errors
-    /// [`BatchError`] if the codec fails or the batch passes the format's 2 GiB.
+    /// [`BatchError`] if compression fails or the batch exceeds the format's 2 GiB limit.
     pub fn finish(self) -> Result<Vec<u8>, BatchError> {
         let BatchRewriter { mut header, mut out, count, max_timestamp, .. } = self;
         let codec = header.codec()?;
@@ -87,7 +88,7 @@ impl BatchRewriter {
     }
 }
 
-/// Writes a record whose time counts from elsewhere.
+/// Writes a record with its timestamp delta adjusted by `shift`.
 fn shifted(mut raw: &[u8], shift: i64, out: &mut Vec<u8>) -> Option<()> {
     let size = usize::try_from(read_varint(&mut raw)?).ok()?;
     let (&attributes, mut rest) = raw.get(..size)?.split_first()?;
@@ -101,10 +102,10 @@ fn shifted(mut raw: &[u8], shift: i64, out: &mut Vec<u8>) -> Option<()> {
     Some(())
 }
 
-/// The records of a whole batch as one run of bytes, decompressed into `scratch` if need be; `limit` bounds that.
+/// Returns the record bytes of a whole batch, decompressing at most `limit` bytes into `scratch` if needed.
 ///
 /// # Errors
-/// [`BatchError`] if the batch is cut short, or does not decompress within the limit.
+/// [`BatchError`] if the batch is truncated or cannot be decompressed within the limit.
 pub fn decompressed<'a>(
     header: &BatchHeader,
     batch: &'a [u8],
@@ -133,7 +134,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn what_is_kept_of_a_batch_stands_where_it_stood_and_is_as_old(
+        fn kept_records_preserve_offsets_and_timestamps(
             records in proptest::collection::vec((0i64..1 << 45, proptest::collection::vec(any::<u8>(), 0..40), any::<bool>()), 1..20),
             codec in 0i16..5,
             horizon in proptest::option::of(0i64..1 << 45),

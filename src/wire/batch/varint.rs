@@ -1,4 +1,4 @@
-//! Zig-zag variable-length integers, as records use them (`ByteUtils.readVarint` and kin).
+//! Zig-zag variable-length integers, as used in records (`ByteUtils.readVarint` and related methods).
 
 /// Appends a zig-zag varint of up to five bytes.
 #[inline]
@@ -12,26 +12,26 @@ pub fn write_varlong(out: &mut Vec<u8>, value: i64) {
     write_unsigned(out, ((value << 1) ^ (value >> 63)) as u64);
 }
 
-/// The bytes that [`write_varint`] takes.
+/// Returns the number of bytes that [`write_varint`] writes.
 #[inline]
 pub const fn varint_len(value: i32) -> usize {
     unsigned_len(((value << 1) ^ (value >> 31)) as u32 as u64)
 }
 
-/// The bytes that [`write_varlong`] takes.
+/// Returns the number of bytes that [`write_varlong`] writes.
 #[inline]
 pub const fn varlong_len(value: i64) -> usize {
     unsigned_len(((value << 1) ^ (value >> 63)) as u64)
 }
 
-/// Takes a zig-zag varint off the front; `None` if it is cut short or longer than five bytes.
+/// Reads a zig-zag varint and advances `input`. Returns `None` if it is truncated or longer than five bytes.
 #[inline]
 pub fn read_varint(input: &mut &[u8]) -> Option<i32> {
     let raw = u32::try_from(read_unsigned(input, 5)?).ok()?;
     Some(((raw >> 1) as i32) ^ -((raw & 1) as i32))
 }
 
-/// Takes a zig-zag varlong off the front; `None` if it is cut short or longer than ten bytes.
+/// Reads a zig-zag varlong and advances `input`. Returns `None` if it is truncated or longer than ten bytes.
 #[inline]
 pub fn read_varlong(input: &mut &[u8]) -> Option<i64> {
     let raw = read_unsigned(input, 10)?;
@@ -51,7 +51,7 @@ fn write_unsigned(out: &mut Vec<u8>, mut value: u64) {
     out.push(value as u8);
 }
 
-/// Nearly all are one byte or two: those take neither loop nor call.
+/// Nearly all values have one or two bytes, so those are decoded without a loop or call.
 #[inline]
 fn read_unsigned(input: &mut &[u8], max_bytes: usize) -> Option<u64> {
     match **input {
@@ -86,7 +86,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn what_is_written_is_read_and_has_the_announced_length(v in any::<i32>(), w in any::<i64>()) {
+        fn varints_round_trip_with_the_predicted_length(v in any::<i32>(), w in any::<i64>()) {
             let mut out = Vec::new();
             write_varint(&mut out, v);
             prop_assert_eq!(out.len(), varint_len(v));
@@ -100,7 +100,7 @@ mod tests {
     }
 
     #[test]
-    fn endless_and_cut_integers_are_refused() {
+    fn rejects_overlong_and_truncated_integers() {
         assert_eq!(read_varint(&mut [0xff_u8; 6].as_slice()), None);
         assert_eq!(read_varlong(&mut [0xff_u8; 11].as_slice()), None);
         assert_eq!(read_varint(&mut [0x80_u8].as_slice()), None);

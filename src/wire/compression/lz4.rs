@@ -13,14 +13,14 @@ pub(super) fn compress(input: &[u8], out: &mut Vec<u8>) -> Result<(), Compressio
     let info = FrameInfo::new().block_size(BlockSize::Max64KB).block_mode(BlockMode::Independent);
     let mut encoder = FrameEncoder::with_frame_info(info, out);
     encoder.write_all(input).map_err(failed)?;
-    // An empty write still opens the frame, so that "nothing" is a frame and not no bytes.
+    // An empty write still starts the frame, so that empty input produces a valid frame.
     encoder.write(&[]).map_err(failed)?;
     encoder.finish().map_err(|e| CompressionError::corrupt(Codec::Lz4, e))?;
     Ok(())
 }
 
-/// Puts the right header checksum into a frame from a magic-0 message: the clients of that time hashed the magic
-/// number with the descriptor (KAFKA-3160), and Kafka reads such frames without looking at the checksum.
+/// Corrects the header checksum of a frame from a magic-0 message. Clients of that time included the magic number in
+/// the checksum (KAFKA-3160), and Kafka ignores the checksum of such frames.
 pub fn mend_v0_header(frame: &[u8]) -> Vec<u8> {
     let mut frame = frame.to_vec();
     if frame.starts_with(&MAGIC) && frame.len() > 7 {
@@ -33,7 +33,7 @@ pub fn mend_v0_header(frame: &[u8]) -> Vec<u8> {
     frame
 }
 
-/// xxHash-32, seed 0, of fewer than 16 bytes, which is all that a frame descriptor can be.
+/// Computes xxHash-32 with seed 0 for fewer than 16 bytes, which is enough for any frame descriptor.
 fn xxh32_short(input: &[u8]) -> u32 {
     const P: [u32; 5] = [2_654_435_761, 2_246_822_519, 3_266_489_917, 668_265_263, 374_761_393];
     debug_assert!(input.len() < 16);
@@ -56,7 +56,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_frame_header_is_javas() {
+    fn frame_header_matches_java() {
         let mut out = Vec::new();
         compress(b"abc", &mut out).unwrap();
         // FLG: version 1, independent blocks; BD: 64 KiB; HC: 0x82.
@@ -65,7 +65,7 @@ mod tests {
     }
 
     #[test]
-    fn a_wrong_header_checksum_is_mended() {
+    fn fixes_a_wrong_header_checksum() {
         let mut good = Vec::new();
         compress(b"abc", &mut good).unwrap();
         let mut bad = good.clone();

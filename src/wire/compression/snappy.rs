@@ -1,4 +1,4 @@
-//! Snappy as `snappy-java` frames it (xerial): a header, then blocks with their length before them.
+//! Snappy with the framing of `snappy-java` (xerial): a header, followed by length-prefixed blocks.
 
 use super::{Codec, CompressionError};
 
@@ -37,20 +37,20 @@ pub(super) fn decompress(input: &[u8], limit: usize, out: &mut Vec<u8>) -> Resul
 fn unpack(input: &[u8], limit: usize, out: &mut Vec<u8>) -> Result<(), CompressionError> {
     let start = out.len();
     let mut decoder = snap::raw::Decoder::new();
-    // Some clients (Sarama of old, kafka-python without framing) send one bare block.
+    // Some clients (old Sarama versions, kafka-python without framing) send a single unframed block.
     if !input.starts_with(&MAGIC) {
         return unpack_block(&mut decoder, input, limit, out);
     }
     let mut rest = input;
     while !rest.is_empty() {
-        // Streams may be joined: a new header can stand where a length is expected.
+        // Streams can be concatenated, so a new header can appear where a length is expected.
         if rest.starts_with(&MAGIC) {
-            rest = rest.get(HEADER.len()..).ok_or_else(|| corrupt("the stream header is cut short"))?;
+            rest = rest.get(HEADER.len()..).ok_or_else(|| corrupt("the stream header is truncated"))?;
             continue;
         }
-        let (len, tail) = rest.split_first_chunk::<4>().ok_or_else(|| corrupt("a block length is cut short"))?;
+        let (len, tail) = rest.split_first_chunk::<4>().ok_or_else(|| corrupt("a block length is truncated"))?;
         let len = u32::from_be_bytes(*len) as usize;
-        let (block, tail) = tail.split_at_checked(len).ok_or_else(|| corrupt("a block is cut short"))?;
+        let (block, tail) = tail.split_at_checked(len).ok_or_else(|| corrupt("a block is truncated"))?;
         let left = limit - (out.len() - start);
         unpack_block(&mut decoder, block, left, out).map_err(|e| match e {
             CompressionError::TooLarge { codec, .. } => CompressionError::TooLarge { codec, limit },
@@ -71,9 +71,9 @@ fn unpack_block(
     if len > limit {
         return Err(CompressionError::TooLarge { codec: Codec::Snappy, limit });
     }
-    // Snappy makes at most about 22 bytes of one (a copy of 64 takes three), so a larger promise is a lie.
+    // Snappy expands data by at most about 22 times (three bytes encode a 64-byte copy), so a larger size is invalid.
     if len > 64 + block.len().saturating_mul(32) {
-        return Err(corrupt("a block promises more than it can hold"));
+        return Err(corrupt("a block declares an impossible decompressed size"));
     }
     let at = out.len();
     out.resize(at + len, 0);
@@ -86,7 +86,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_bare_block_is_read_too() {
+    fn reads_an_unframed_block() {
         let packed = snap::raw::Encoder::new().compress_vec(b"hello hello hello").unwrap();
         let mut out = Vec::new();
         decompress(&packed, 100, &mut out).unwrap();
@@ -94,7 +94,7 @@ mod tests {
     }
 
     #[test]
-    fn the_frame_is_xerials() {
+    fn framing_matches_xerial() {
         let mut out = Vec::new();
         compress(&[7; 40_000], &mut out).unwrap();
         assert_eq!(out[..16], HEADER);
@@ -103,7 +103,7 @@ mod tests {
     }
 
     #[test]
-    fn a_promise_that_the_bytes_cannot_keep_is_refused_before_memory_is_taken() {
+    fn rejects_impossible_size_before_allocating() {
         let block = [0xff, 0xff, 0xff, 0x7f, 0, 0, 0];
         assert!(decompress(&block, usize::MAX, &mut Vec::new()).is_err());
     }

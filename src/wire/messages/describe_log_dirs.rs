@@ -37,7 +37,7 @@ message! {
         partition_size: i64,
         offset_lag: i64,
         is_future_key: bool,
-        // Not Kafka's: whoever does not know the tag skips it.
+        // A logbus extension. Clients that do not know the tag skip it.
         is_uncleanable: bool [2+; tag 1000 2+],
     }
 }

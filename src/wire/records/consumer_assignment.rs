@@ -1,4 +1,4 @@
-//! What classic consumers get from SyncGroup: their assignment.
+//! The assignment that a classic consumer receives in SyncGroup.
 
 use bytes::Bytes;
 

@@ -1,4 +1,4 @@
-//! Records of `__consumer_offsets` that consumer groups write (KIP-848). All keys are one of two.
+//! Records of `__consumer_offsets` that consumer groups write (KIP-848). Most of them use `GroupKey` or `MemberKey`.
 
 use bytes::Bytes;
 

@@ -1,4 +1,4 @@
-//! What classic consumers put into JoinGroup and SyncGroup: their subscription.
+//! The subscription that a classic consumer sends in JoinGroup.
 
 use bytes::Bytes;
 

@@ -1,4 +1,4 @@
-//! Records of `__cluster_metadata`, one file a type, and the enum over all of them.
+//! Records of `__cluster_metadata`, with one file per type, and an enum of all types.
 
 mod abort_transaction_record;
 mod access_control_entry_record;
@@ -68,7 +68,7 @@ macro_rules! metadata_records {
     ($($ty:literal $variant:ident $name:literal;)*) => {
         /// A record of the metadata log.
         #[derive(Clone, Debug, PartialEq)]
-        #[allow(missing_docs)] // one variant a schema
+        #[allow(missing_docs)] // one variant per schema
         pub enum MetadataRecord { $($variant($variant)),* }
 
         $(impl From<$variant> for MetadataRecord {
@@ -78,17 +78,17 @@ macro_rules! metadata_records {
         })*
 
         impl MetadataRecord {
-            /// The type's number.
+            /// Returns the record type id.
             pub const fn type_code(&self) -> u32 {
                 match self { $(MetadataRecord::$variant(_) => $ty),* }
             }
 
-            /// The type's name, as Kafka's tools print it.
+            /// Returns the type name that Kafka's tools print.
             pub const fn type_name(&self) -> &'static str {
                 match self { $(MetadataRecord::$variant(_) => $name),* }
             }
 
-            /// The newest version of the type's schema.
+            /// Returns the latest version of the type's schema.
             pub fn newest_version(&self) -> i16 {
                 match self { $(MetadataRecord::$variant(_) => *$variant::VERSIONS.end()),* }
             }
@@ -100,11 +100,11 @@ macro_rules! metadata_records {
             fn read_body(ty: u32, version: i16, input: &mut Reader) -> Result<MetadataRecord, DecodeError> {
                 match ty {
                     $($ty => $variant::read(input, version).map(MetadataRecord::$variant),)*
-                    _ => Err(DecodeError::Unknown(format!("metadata record type {ty} is not known"))),
+                    _ => Err(DecodeError::Unknown(format!("unknown metadata record type {ty}"))),
                 }
             }
 
-            /// The body as Kafka's metadata decoder prints it.
+            /// Returns the body as Kafka's metadata decoder prints it.
             pub fn data_json(&self, version: i16) -> serde_json::Value {
                 match self { $(MetadataRecord::$variant(record) => record.to_json(version)),* }
             }
@@ -143,7 +143,7 @@ metadata_records! {
 }
 
 impl MetadataRecord {
-    /// The record as a value of the metadata log, in `version` of its schema.
+    /// Encodes the record as a value of the metadata log, in `version` of its schema.
     pub fn to_value(&self, version: i16) -> Bytes {
         let mut out = Writer::new();
         out.put_uvarint(FRAME_VERSION);
@@ -153,25 +153,24 @@ impl MetadataRecord {
         out.into()
     }
 
-    /// Reads a value of the metadata log; the second part is the version it was written in.
+    /// Decodes a value of the metadata log, and returns the record and its version.
     ///
     /// # Errors
-    /// When the frame, type or version is unknown, or the body is broken.
+    /// Fails if the frame version, type or version is unknown, or if the body is malformed.
     pub fn from_value(value: Bytes) -> Result<(MetadataRecord, i16), DecodeError> {
         let mut input = Reader::new(value);
         let frame = input.uvarint()?;
         if frame != FRAME_VERSION {
-            return Err(DecodeError::Unknown(format!("metadata frame version {frame} is not known")));
+            return Err(DecodeError::Unknown(format!("unknown metadata frame version {frame}")));
         }
         let ty = input.uvarint()?;
         let version = input.uvarint()?;
-        let version = i16::try_from(version).map_err(|_| {
-            DecodeError::Unknown(format!("version {version} of metadata record type {ty} is not known"))
-        })?;
+        let version = i16::try_from(version)
+            .map_err(|_| DecodeError::Unknown(format!("unknown version {version} of metadata record type {ty}")))?;
         Ok((Self::read_body(ty, version, &mut input)?, version))
     }
 
-    /// `{"type":…,"version":…,"data":…}`, as `kafka-dump-log.sh --cluster-metadata-decoder` prints it.
+    /// Returns `{"type":…,"version":…,"data":…}`, as `kafka-dump-log.sh --cluster-metadata-decoder` prints it.
     pub fn to_json(&self, version: i16) -> serde_json::Value {
         serde_json::json!({"type": self.type_name(), "version": version, "data": self.data_json(version)})
     }

@@ -1,9 +1,9 @@
-//! The macro that declares a message once and yields its struct, default, encoding, decoding and JSON.
+//! Macros that generate a message's struct, defaults, encoding, decoding and JSON from one declaration.
 //!
-//! A field is `name: Type [versions; null versions; tag N versions] = default,` with versions in Kafka's own notation,
-//! `3+` or `0-8`. Without brackets a field is in every version, never null and not tagged.
+//! A field is `name: Type [versions; null versions; tag N versions] = default,` with versions in Kafka's notation, such
+//! as `3+` or `0-8`. Without brackets, a field exists in every version, is never null and is not tagged.
 
-/// Reads what stands in a field's brackets.
+/// Parses the specification in a field's brackets.
 macro_rules! field {
     () => { field!(0+) };
     ($from:literal $(+)? $(- $to:literal)?
@@ -26,7 +26,7 @@ macro_rules! field {
     };
 }
 
-/// A field's default: what is given, or the type's own.
+/// A field's default: the given value, or the type's `Default`.
 macro_rules! default {
     ($ty:ty) => {
         <$ty as Default>::default()
@@ -126,11 +126,11 @@ macro_rules! structs {
                 serde_json::Value::Object(map)
             }
 
-            fn error_codes(&self, _: bool, tell: &mut dyn FnMut(i16)) {
+            fn error_codes(&self, _: bool, visit: &mut dyn FnMut(i16)) {
                 $($crate::schema::Wire::error_codes(
                     &self.$field,
                     const { $crate::schema::names_error(stringify!($field)) },
-                    tell,
+                    visit,
                 );)*
             }
         }
