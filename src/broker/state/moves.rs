@@ -1,15 +1,15 @@
-//! Moves of replicas between the log directories of one broker (KIP-113, KIP-858; `ReplicaManager.alterReplicaLogDirs`,
+//! Replica moves between the log directories of one broker (KIP-113, KIP-858; `ReplicaManager.alterReplicaLogDirs`,
 //! `ReplicaAlterLogDirsThread`, `Partition.maybeReplaceCurrentWithFutureReplica`).
 //!
-//! # How it is driven
-//! What an operator asks for goes through [`judge`]: its [`Verdict`] says what to answer, and whether a move ends or
-//! begins. A move has a copy of the log, the *future* replica, in the destination, and a [`Move`]. Again and again:
-//! 1. look at both logs ([`parting`] tells whether they differ), at the metadata and at the throttle: [`Seen`];
-//! 2. [`Move::next`] says the one [`Step`] that is to be done.
+//! # Usage
+//! [`validate_move`] evaluates a request. Its [`Verdict`] gives the error code, and whether to cancel or start a move.
+//! A move consists of a [`Move`] and a copy of the log in the destination, the *future* log. The caller repeats:
+//! 1. Build a [`MoveStatus`] from both logs (see [`divergence_offset`]), the metadata and the throttle.
+//! 2. Call [`Move::next`] and perform the returned [`Step`].
 //!
-//! [`Step::Swap`] ends the move, if the copy still has nearly all then: the caller looks again under the partition's lock,
-//! copies what little came meanwhile, and goes on with the move if that was too much. The current log is the only truth
-//! until then: the copy is cut and begun anew as that is.
+//! [`Step::Swap`] ends the move if the future log is still nearly caught up. The caller checks again under the
+//! partition lock and copies the remainder, or continues the move if too much has arrived. Until the swap the current
+//! log is authoritative, and the future log is truncated or restarted whenever it is.
 
 mod request;
 #[cfg(test)]
@@ -20,14 +20,14 @@ pub use request::{Destination, Hosted, Verdict, judge};
 use crate::replication::ReplicaLog;
 use logbus_model::{LeaderEpoch, Offset, TimestampMs, Uuid};
 
-/// Pause before the controller is told once more of the destination, in case the news was lost or refused.
+/// Delay before the directory assignment is sent to the controller again, in case it was lost or rejected.
 const TELL_AGAIN_MS: i64 = 5_000;
-/// Pause between two looks while there is nothing to copy.
+/// Poll interval while there is nothing to copy.
 const IDLE_MS: i64 = 20;
-/// Longest pause for the throttle: its rate may be changed meanwhile.
+/// Maximum wait for the throttle, because its rate may change in the meantime.
 const MOST_THROTTLED_MS: i64 = 1_000;
 
-/// Where a log begins and ends.
+/// Offset range of a log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Span {
     /// Log start offset.
@@ -36,54 +36,54 @@ pub struct Span {
     pub end: Offset,
 }
 
-/// Whether the controller knows the destination as the replica's directory.
+/// Whether the controller has assigned the replica to the destination directory.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Told {
-    /// It does: if this broker's other directory fails now, the replica counts as alive.
+    /// It has, so the replica stays online if the source directory fails.
     Yes,
-    /// It knows another directory, or none.
+    /// It has another directory, or none.
     No,
-    /// The cluster's `metadata.version` has no directories.
+    /// The cluster's `metadata.version` does not support directory assignment.
     NeedNot,
 }
 
-/// What there is to see before a step.
+/// The inputs for choosing the next step of a move.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Seen {
-    /// The log that serves.
+    /// The current log, which serves requests.
     pub current: Span,
-    /// The copy.
+    /// The future log.
     pub copy: Span,
-    /// Up to where the copy may hold what the current log holds, if it holds anything else.
+    /// Offset from which the future log may diverge from the current log, if it does.
     pub parted: Option<Offset>,
-    /// What the copy lacks is no more than is copied at once, which a swap does under the partition's lock.
+    /// Whether the remainder fits in one copy step, which the swap performs under the partition lock.
     pub near: bool,
-    /// What the controller knows.
+    /// State of the directory assignment on the controller.
     pub told: Told,
-    /// How long the throttle wants a pause.
+    /// Delay required by the throttle.
     pub throttled_ms: i64,
 }
 
-/// What is to be done next.
+/// The next step of a move.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Step {
-    /// Cut the copy: the current log holds something else from there on.
+    /// Truncate the future log to this offset, where it diverges from the current log.
     Cut(Offset),
-    /// Empty the copy, and begin it at this offset.
+    /// Empty the future log and restart it at this offset.
     StartOver(Offset),
-    /// The current log begins further on by now: so does the copy.
+    /// Advance the future log's start offset to that of the current log.
     RaiseStart(Offset),
-    /// Append what the current log holds from the copy's end on, as much as is copied at once.
+    /// Copy the next chunk from the current log to the end of the future log.
     Copy,
-    /// Tell the controller that the replica is about to lie in the destination.
+    /// Send the new directory assignment to the controller.
     Tell,
-    /// Put the copy in the current log's place.
+    /// Replace the current log with the future log.
     Swap,
-    /// Look again after this many milliseconds.
+    /// Poll again after this many milliseconds.
     Wait(i64),
 }
 
-/// A replica on its way to another directory.
+/// State of a replica that is moving to another log directory.
 #[derive(Clone, Debug)]
 pub struct Move {
     to: Uuid,
@@ -91,17 +91,17 @@ pub struct Move {
 }
 
 impl Move {
-    /// A move that begins, or goes on after a restart.
+    /// Starts a move, or resumes one after a restart.
     pub const fn new(to: Uuid) -> Move {
         Move { to, told_at: None }
     }
 
-    /// The destination.
+    /// Returns the destination directory.
     pub const fn to(&self) -> Uuid {
         self.to
     }
 
-    /// What to do next.
+    /// Returns the next step.
     pub fn next(&mut self, seen: &Seen, now: TimestampMs) -> Step {
         let Seen { current, copy, .. } = *seen;
         if let Some(step) = repair(seen) {
@@ -127,18 +127,18 @@ impl Move {
         }
     }
 
-    /// Whether the controller may think that the replica lies in the destination, so that it must be told that it does
-    /// not, should the move end without a swap.
+    /// Returns whether the controller may have assigned the replica to the destination. If so, the assignment must be
+    /// reverted when the move ends without a swap.
     pub fn was_told(&self, told: Told) -> bool {
         self.told_at.is_some() || told == Told::Yes
     }
 }
 
-/// What must be undone before the copy can go on.
+/// Returns the step that makes the future log consistent with the current log, if one is needed.
 fn repair(seen: &Seen) -> Option<Step> {
     let Seen { current, copy, parted, .. } = *seen;
     if copy.end < current.start || copy.start > current.start {
-        // All of it is gone from the current log, or its beginning is missing.
+        // The future log ends before the current log starts, or lacks its first records.
         return Some(Step::StartOver(current.start));
     }
     if parted.is_some() {
@@ -147,8 +147,9 @@ fn repair(seen: &Seen) -> Option<Step> {
     (copy.start < current.start).then_some(Step::RaiseStart(current.start))
 }
 
-/// Up to where a copy may hold what the current log holds; `None` if all of it does. After a cut there may be another
-/// place where the two part: ask again (`AbstractFetcherThread.getOffsetTruncationState`, with the current log as leader).
+/// Returns the offset to truncate the future log to, or `None` if it matches the current log. Call it again after
+/// truncating, because the logs may also diverge earlier (`AbstractFetcherThread.getOffsetTruncationState`, with the
+/// current log as the leader).
 pub fn parting(copy: &impl ReplicaLog, current: &impl ReplicaLog) -> Option<Offset> {
     let latest = copy.latest_epoch();
     let shorter = (copy.end() > current.end()).then(|| current.end());
@@ -156,7 +157,7 @@ pub fn parting(copy: &impl ReplicaLog, current: &impl ReplicaLog) -> Option<Offs
         return shorter;
     }
     let (known, ends) = match current.end_offset_for_epoch(latest) {
-        // The copy is of a term that the current log has not any more.
+        // The future log has a leader epoch that the current log no longer has.
         (LeaderEpoch::NONE, _) if current.latest_epoch() == LeaderEpoch::NONE => return shorter,
         (LeaderEpoch::NONE, _) => (current.latest_epoch(), current.end()),
         known => known,

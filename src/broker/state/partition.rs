@@ -1,18 +1,18 @@
-//! What a broker decides about one partition: who may append, what readers may see, when an append is committed, and
-//! who is in sync (`Partition.scala`, KIP-101, KIP-497, KIP-903, KIP-966).
+//! A broker's replication state for one partition: append validation, the high watermark and the ISR
+//! (`Partition.scala`, KIP-101, KIP-497, KIP-903, KIP-966).
 //!
-//! # How it is driven
-//! [`PartitionState`] has no log and no clock: the caller tells both. It is made by [`PartitionState::new`], and begins
-//! to lead by [`PartitionState::begin`] once the log's end is known. Then:
-//! - The controller's word comes by [`PartitionState::assign`], brokers that were fenced or came back by
+//! # Usage
+//! [`PartitionState`] has no log and no clock, so the caller passes in offsets and time. Create it with
+//! [`PartitionState::new`], and call [`PartitionState::begin`] once the log end offset is known. Then:
+//! - Pass partition metadata to [`PartitionState::assign`], and broker fencing or re-registration to
 //!   [`PartitionState::broker_changed`].
-//! - A leader calls [`PartitionState::advance`] after each append, [`PartitionState::follower_fetched`] for each fetch of
-//!   a follower (after it checked the fetch's epoch and offset), and now and then [`PartitionState::shrink`].
-//! - The last two may give an [`IsrProposal`] for the controller (AlterPartition). What comes of it goes into
-//!   [`PartitionState::altered`]; at most one is under way. After [`Altered::Committed`] and [`Altered::Withdrawn`] the
-//!   caller calls `advance`; [`Altered::Retry`] asks to send the same proposal once more.
-//! - A follower calls [`PartitionState::follow`] with what its leader says, and [`PartitionState::clamp`] after it cut its
-//!   log. What it fetches is decided by [`crate::replication`].
+//! - On the leader, call [`PartitionState::advance`] after each append, [`PartitionState::follower_fetched`] for each
+//!   follower fetch (after validating its epoch and offset), and [`PartitionState::shrink`] periodically.
+//! - The last two may return an [`IsrProposal`] to send in AlterPartition. At most one is in flight. Pass the response
+//!   to [`PartitionState::altered`]. Call `advance` after [`Altered::Committed`] and [`Altered::Withdrawn`], and resend
+//!   the proposal after [`Altered::Retry`].
+//! - On a follower, call [`PartitionState::follow`] with the leader's high watermark, and [`PartitionState::clamp`]
+//!   after a truncation. [`crate::replication`] decides what to fetch.
 
 mod isr;
 mod leader;
@@ -30,22 +30,22 @@ use self::leader::Leading;
 use crate::metadata::Replicas;
 use logbus_model::{BrokerId, ErrorCode, LeaderEpoch, Offset, TimestampMs};
 
-/// How many replicas must have a produced batch before its answer.
+/// The `acks` setting of a produce request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Acks {
-    /// No answer at all.
+    /// No response.
     None,
-    /// The leader's own log.
+    /// Respond after the leader's append.
     Leader,
-    /// Every in-sync replica.
+    /// Respond once all in-sync replicas have the batch.
     All,
 }
 
 impl Acks {
-    /// Reads the field of a produce request.
+    /// Parses the `acks` field.
     ///
     /// # Errors
-    /// INVALID_REQUIRED_ACKS for anything but 0, 1 and -1.
+    /// INVALID_REQUIRED_ACKS for any value other than 0, 1 and -1.
     pub const fn from_wire(acks: i16) -> Result<Acks, ErrorCode> {
         match acks {
             0 => Ok(Acks::None),
@@ -56,33 +56,33 @@ impl Acks {
     }
 }
 
-/// Which records a reader may see.
+/// Upper bound of the records that a fetch may read.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Isolation {
     /// Up to the high watermark.
     ReadUncommitted,
     /// Up to the last stable offset.
     ReadCommitted,
-    /// Up to the log end: a follower.
+    /// Up to the log end offset, for followers.
     Replica,
 }
 
-/// What the controller says of a partition.
+/// Partition state from the controller.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Assignment {
     /// The leader, or none.
     pub leader: BrokerId,
-    /// Its term.
+    /// Leader epoch.
     pub leader_epoch: LeaderEpoch,
-    /// The version of this assignment.
+    /// Partition epoch.
     pub partition_epoch: i32,
     /// All replicas, the preferred leader first.
     pub replicas: Replicas,
-    /// Those in sync.
+    /// In-sync replicas.
     pub isr: Replicas,
 }
 
-/// The rules of the in-sync set, from the settings of topic and broker.
+/// Topic and broker configs that govern the ISR.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct IsrRules {
     /// `min.insync.replicas`.
@@ -91,20 +91,20 @@ pub struct IsrRules {
     pub max_lag_ms: i64,
 }
 
-/// What became of an assignment.
+/// Result of [`PartitionState::assign`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Assigned {
-    /// It is older than what is known; nothing changed.
+    /// The assignment is older than the current one, and was ignored.
     Stale,
-    /// It was taken; the term is the same.
+    /// The assignment was applied, with the same leader epoch.
     Updated,
-    /// A new term began that this broker leads: the log begins the epoch at its end.
+    /// This broker leads a new leader epoch, which starts at the log end offset.
     Leads,
-    /// A new term began that this broker does not lead.
+    /// This broker does not lead the new leader epoch.
     Follows,
 }
 
-/// The leader's or follower's view of a partition. No log and no clock inside.
+/// Replication state of a partition on its leader or a follower.
 #[derive(Clone, Debug)]
 pub struct PartitionState {
     me: BrokerId,
@@ -115,43 +115,43 @@ pub struct PartitionState {
 }
 
 impl PartitionState {
-    /// The state of a partition as the controller assigns it; `high_watermark` is what the checkpoint remembers.
+    /// Creates the state from the controller's assignment and the checkpointed high watermark.
     pub const fn new(me: BrokerId, assignment: Assignment, high_watermark: Offset) -> PartitionState {
         PartitionState { me, assignment, high_watermark, leading: None }
     }
 
-    /// The controller's assignment, and what it answered since.
+    /// Returns the current assignment, including accepted AlterPartition responses.
     pub const fn assignment(&self) -> &Assignment {
         &self.assignment
     }
 
-    /// Whether this broker would lead.
+    /// Returns whether this broker is the leader in `assignment`.
     pub fn leads_in(&self, assignment: &Assignment) -> bool {
         assignment.leader == self.me
     }
 
-    /// Whether this broker leads.
+    /// Returns whether this broker is the leader.
     pub fn is_leader(&self) -> bool {
         self.assignment.leader == self.me
     }
 
-    /// First offset that consumers may not read yet.
+    /// Returns the high watermark, the first offset that consumers may not read yet.
     pub const fn high_watermark(&self) -> Offset {
         self.high_watermark
     }
 
-    /// Whether this broker stands in the in-sync set, as far as it knows.
+    /// Returns whether this broker is in the ISR, according to its latest metadata.
     pub fn is_in_sync(&self) -> bool {
         self.assignment.isr.contains(&self.me)
     }
 
-    /// Begins the term in which the partition was made, once it is known where its log ends.
+    /// Starts the initial leader epoch, once the log end offset is known.
     pub fn begin(&mut self, log_end: Offset, now: TimestampMs) {
         self.lead(&Replicas::new(), true, log_end, now);
     }
 
-    /// Takes the controller's word, unless it knows less than this broker. Words of the same version are taken: the
-    /// answer to an AlterPartition may have brought the news first.
+    /// Applies an assignment from the controller, unless it is stale. An equal partition epoch is accepted, because an
+    /// AlterPartition response may have arrived first.
     pub fn assign(&mut self, assignment: Assignment, log_end: Offset, now: TimestampMs) -> Assigned {
         let known = &self.assignment;
         if assignment.partition_epoch < known.partition_epoch || assignment.leader_epoch < known.leader_epoch {
@@ -161,7 +161,7 @@ impl PartitionState {
         let is_news = new_term || assignment.partition_epoch > known.partition_epoch;
         let before = std::mem::replace(&mut self.assignment, assignment);
         if is_news && let Some(leading) = &mut self.leading {
-            // The controller decided something else, or this: whatever is under way is refused or done.
+            // The partition epoch moved on, so any pending proposal was either applied or rejected.
             leading.settle();
         }
         self.lead(&before.isr, new_term, log_end, now);
@@ -172,7 +172,7 @@ impl PartitionState {
         }
     }
 
-    /// Keeps the books on followers while there are any to keep.
+    /// Creates, updates or drops the follower state, which only a leader with followers has.
     fn lead(&mut self, isr_before: &Replicas, new_term: bool, log_end: Offset, now: TimestampMs) {
         if !self.is_leader() || self.assignment.replicas.len() < 2 {
             self.leading = None;
@@ -184,10 +184,10 @@ impl PartitionState {
         leading.assigned(self.me, &self.assignment, isr_before, new_term.then_some(log_end), now);
     }
 
-    /// Checks the term a client thinks it is in (KIP-320); -1 asks for no check.
+    /// Validates a client's leader epoch (KIP-320). -1 skips the check.
     ///
     /// # Errors
-    /// FENCED_LEADER_EPOCH when the client is behind, UNKNOWN_LEADER_EPOCH when it is ahead.
+    /// FENCED_LEADER_EPOCH if the client is behind, UNKNOWN_LEADER_EPOCH if it is ahead.
     pub fn check_epoch(&self, client: LeaderEpoch) -> Result<(), ErrorCode> {
         let current = self.assignment.leader_epoch;
         if client == LeaderEpoch::NONE || client == current {
@@ -199,24 +199,24 @@ impl PartitionState {
         }
     }
 
-    /// Checks that this broker leads, and in the client's term.
+    /// Checks that this broker is the leader in the client's leader epoch.
     ///
     /// # Errors
-    /// NOT_LEADER_OR_FOLLOWER, or what `check_epoch` says.
+    /// NOT_LEADER_OR_FOLLOWER, or an error from `check_epoch`.
     pub fn check_leader(&self, client: LeaderEpoch) -> Result<(), ErrorCode> {
         self.check_epoch(client)?;
         if self.is_leader() { Ok(()) } else { Err(ErrorCode::NotLeaderOrFollower) }
     }
 
-    /// The number of in-sync replicas an acks=all append needs: never more than there are replicas.
+    /// Returns the ISR size that an acks=all append needs, capped at the replication factor.
     fn required_in_sync(&self, min_insync: usize) -> usize {
         min_insync.min(self.assignment.replicas.len())
     }
 
-    /// Judges an append before it touches the log.
+    /// Validates an append before it is written, and returns the leader epoch.
     ///
     /// # Errors
-    /// NOT_LEADER_OR_FOLLOWER; NOT_ENOUGH_REPLICAS for acks=all while too few are in sync.
+    /// NOT_LEADER_OR_FOLLOWER, or NOT_ENOUGH_REPLICAS for acks=all while the ISR is below the minimum.
     pub fn judge_append(&self, acks: Acks, min_insync: usize) -> Result<LeaderEpoch, ErrorCode> {
         if !self.is_leader() {
             return Err(ErrorCode::NotLeaderOrFollower);
@@ -227,11 +227,11 @@ impl PartitionState {
         Ok(self.assignment.leader_epoch)
     }
 
-    /// Judges an acks=all append once the high watermark has passed it (`checkEnoughReplicasReachOffset`): the in-sync
-    /// set counts with whoever is about to join it.
+    /// Checks the ISR size once the high watermark has passed an acks=all append (`checkEnoughReplicasReachOffset`).
+    /// Replicas in a pending ISR expansion count.
     ///
     /// # Errors
-    /// NOT_ENOUGH_REPLICAS_AFTER_APPEND when the ISR shrank too far meanwhile.
+    /// NOT_ENOUGH_REPLICAS_AFTER_APPEND if the ISR has shrunk below the minimum.
     pub fn judge_committed(&self, min_insync: usize) -> Result<(), ErrorCode> {
         let joining = self.leading.as_ref().map_or(0, |leading| leading.joining(&self.assignment.isr));
         if self.assignment.isr.len() + joining < self.required_in_sync(min_insync) {
@@ -240,12 +240,12 @@ impl PartitionState {
         Ok(())
     }
 
-    /// Moves the high watermark up to where every replica is that is in sync, or about to be: `log_end` is how far the
-    /// own log counts. Never while fewer than `min.insync.replicas` are in sync (Kafka 4.x, KIP-966). `true` when it
-    /// moved.
+    /// Advances the high watermark to the lowest log end offset in the ISR and any pending expansion, and returns
+    /// `true` if it moved. `log_end` is how far the local log counts. It does not advance while the ISR is below
+    /// `min.insync.replicas` (Kafka 4.x, KIP-966).
     ///
-    /// A follower that is not in sync but was caught up lately holds it back too, so that it is not outrun by a leader
-    /// that is alone in sync, and can join (`maybeIncrementLeaderHW`).
+    /// A recently caught-up follower outside the ISR also holds it back. Otherwise that follower could never catch up
+    /// with a leader that is alone in the ISR (`maybeIncrementLeaderHW`).
     pub fn advance(&mut self, log_end: Offset, rules: IsrRules, now: TimestampMs) -> bool {
         if !self.is_leader() || self.assignment.isr.len() < self.required_in_sync(rules.min_insync) {
             return false;
@@ -259,17 +259,17 @@ impl PartitionState {
         moved
     }
 
-    /// Whether a leader knows that what it took over at the beginning of its term is committed (KIP-207).
+    /// Returns whether the leader's high watermark has reached the start of its epoch (KIP-207).
     pub fn knows_high_watermark(&self) -> bool {
         self.leading.as_ref().is_none_or(|leading| leading.epoch_start() <= self.high_watermark)
     }
 
-    /// Takes a follower's fetch, whose epoch and offset were found good: how far it has come, whether it may join the
-    /// in-sync set, and the high watermark that follows. The latter two call for nothing if there is an error.
+    /// Handles a follower fetch with a valid epoch and offset. Updates the follower's position, proposes an ISR
+    /// expansion if it has caught up, and advances the high watermark. An error skips the last two.
     ///
     /// # Errors
-    /// NOT_LEADER_OR_FOLLOWER to an earlier life of the broker (KIP-903); UNKNOWN_LEADER_EPOCH, or the other for fetches
-    /// that name no epoch, to one that is no replica as far as is known here.
+    /// NOT_LEADER_OR_FOLLOWER for a stale broker epoch (KIP-903). For a broker that is not a known replica,
+    /// UNKNOWN_LEADER_EPOCH, or NOT_LEADER_OR_FOLLOWER if the fetch has no leader epoch.
     pub fn follower_fetched(
         &mut self,
         fetch: &FollowerFetch,
@@ -289,19 +289,17 @@ impl PartitionState {
         Ok(Fetched { advanced, proposal })
     }
 
-    /// Takes what became of a broker: fenced, or back under another epoch. Gives whether anything follows from it, so
-    /// that the caller calls [`PartitionState::advance`].
+    /// Updates a broker that was fenced or has a new epoch. If this returns `true`, call [`PartitionState::advance`].
     pub fn broker_changed(&mut self, broker: BrokerId, standing: ReplicaEligibility) -> bool {
         self.leading.as_mut().is_some_and(|leading| leading.broker_changed(broker, standing))
     }
 
-    /// Looks for replicas that are in sync by name only: not caught up for `replica.lag.time.max.ms`. Gives the set
-    /// without them, for the controller.
+    /// Proposes an ISR without the replicas that have not caught up within `replica.lag.time.max.ms`.
     pub fn shrink(&mut self, log_end: Offset, rules: IsrRules, now: TimestampMs) -> Option<IsrProposal> {
         self.leading.as_mut()?.shrink(self.me, &self.assignment, log_end, rules.max_lag_ms, now)
     }
 
-    /// Takes the controller's answer to a proposal (`handleAlterPartitionUpdate`, `handleAlterPartitionError`).
+    /// Handles the controller's response to a proposal (`handleAlterPartitionUpdate`, `handleAlterPartitionError`).
     pub fn altered(&mut self, sent: &IsrProposal, outcome: &AlterOutcome) -> Altered {
         let Some(leading) = &mut self.leading else { return Altered::Late };
         if !leading.is_pending(sent, &self.assignment) {
@@ -322,47 +320,48 @@ impl PartitionState {
         }
     }
 
-    /// What followers have shown of themselves, while this broker leads.
+    /// Returns the state of the followers. Empty unless this broker is the leader.
     pub fn followers(&self) -> &[Follower] {
         self.leading.as_ref().map_or(&[], |leading| leading.followers())
     }
 
-    /// In-sync followers that have what stands at `offset`, for consumers that want to read near them (KIP-392).
+    /// Returns the in-sync followers that can serve `offset`, for fetching from the closest replica (KIP-392).
     pub fn readable_at(&self, offset: Offset) -> impl Iterator<Item = &Follower> {
         let in_sync = |f: &&Follower| self.assignment.isr.contains(&f.id);
         self.followers().iter().filter(in_sync).filter(move |f| f.log_start <= offset && offset <= f.log_end)
     }
 
-    /// The smallest log start of all replicas that count: what DeleteRecords waits for (`lowWatermarkIfLeader`).
+    /// Returns the lowest log start offset among active or in-sync replicas, which DeleteRecords waits for
+    /// (`lowWatermarkIfLeader`).
     pub fn low_watermark(&self, log_start: Offset) -> Offset {
         let counts = |f: &&Follower| f.is_active() || self.assignment.isr.contains(&f.id);
         self.followers().iter().filter(counts).map(|f| f.log_start).fold(log_start, Offset::min)
     }
 
-    /// Takes a leader's high watermark, as far as the own log reaches. `true` when it moved; it does not go back, even
-    /// if a new leader does not know yet how much is committed.
+    /// Adopts the leader's high watermark, capped at the local log end offset, and returns `true` if it moved. It never
+    /// decreases, even if a new leader reports a lower value.
     pub fn follow(&mut self, high_watermark: Offset, log_end: Offset) -> bool {
         let before = self.high_watermark;
         self.high_watermark = before.max(high_watermark.min(log_end));
         self.high_watermark != before
     }
 
-    /// Takes the high watermark that a checkpoint remembers.
+    /// Restores the high watermark from a checkpoint.
     pub fn recall(&mut self, high_watermark: Offset) {
         self.high_watermark = self.high_watermark.max(high_watermark);
     }
 
-    /// Lowers the high watermark to the log's end after a truncation, or raises it to the log's start.
+    /// Lowers the high watermark to the log end offset after a truncation, or raises it to the log start offset.
     pub fn clamp(&mut self, log_start: Offset, log_end: Offset) {
         self.high_watermark = self.high_watermark.max(log_start).min(log_end);
     }
 }
 
-/// What a follower's fetch brought about.
+/// Effects of a follower fetch.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Fetched {
-    /// The high watermark moved.
+    /// Whether the high watermark advanced.
     pub advanced: bool,
-    /// The in-sync set with the follower in it, for the controller.
+    /// ISR expansion to send to the controller.
     pub proposal: Option<IsrProposal>,
 }

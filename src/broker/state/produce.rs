@@ -1,7 +1,7 @@
-//! What a produced record set must be before it may touch a log (`LogValidator`, `UnifiedLog.analyzeAndValidateRecords`).
+//! Validation of produced records before they are appended (`LogValidator`, `UnifiedLog.analyzeAndValidateRecords`).
 //!
-//! The header and the CRC decide. Records are walked only where a topic's rules need it: compacted topics refuse keyless
-//! records, and `compression.type` may ask for another codec than the producer's.
+//! Normally only the header and the CRC are checked. Records are decoded only if the topic needs it: compacted topics
+//! reject records without a key, and `compression.type` may require another codec than the producer's.
 
 use bytes::Bytes;
 
@@ -13,12 +13,12 @@ use logbus_wire::batch::{
 };
 use logbus_wire::compression::{self, Codec, Compression};
 
-/// What a topic asks of produced batches.
+/// Topic configs that apply to produced batches.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ProduceRules {
-    /// `max.message.bytes`: largest batch, as received and again as rewritten.
+    /// `max.message.bytes`: maximum batch size, both as received and after recompression.
     pub max_message_bytes: usize,
-    /// `segment.bytes`: no set may be larger than a segment.
+    /// `segment.bytes`: a record set must fit in one segment.
     pub segment_bytes: usize,
     /// `compression.type`; `None` keeps the producer's codec.
     pub compression: Option<Compression>,
@@ -30,30 +30,30 @@ pub struct ProduceRules {
     pub timestamp_after_max_ms: i64,
     /// `cleanup.policy` contains `compact`: every record needs a key.
     pub compacted: bool,
-    /// Bytes that one batch may decompress to.
+    /// Maximum decompressed size of one batch.
     pub decompressed_limit: usize,
 }
 
 impl ProduceRules {
-    /// The time to stamp, if this topic stamps.
+    /// Returns the log append time, if the topic uses `LogAppendTime`.
     fn stamp(&self, now: TimestampMs) -> Option<TimestampMs> {
         (self.timestamp_type == TimestampType::LogAppendTime).then_some(now)
     }
 }
 
-/// Why a record set was refused.
+/// The reason why a record set was rejected.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ProduceRefusal {
-    /// The code for the partition.
+    /// Error code for the partition.
     pub code: ErrorCode,
-    /// What to tell the client.
+    /// Error message for the client.
     pub message: String,
-    /// The records at fault, by their index in the batch (KIP-467).
+    /// Invalid records, by index in the batch (KIP-467).
     pub records: Vec<(i32, String)>,
 }
 
 impl ProduceRefusal {
-    /// A refusal of the whole set.
+    /// Creates an error for the whole record set.
     pub fn new(code: ErrorCode, message: impl Into<String>) -> ProduceRefusal {
         ProduceRefusal { code, message: message.into(), records: Vec::new() }
     }
@@ -65,32 +65,32 @@ impl From<BatchError> for ProduceRefusal {
     }
 }
 
-/// What is known of a batch's transaction beside its header.
+/// Transaction state of a batch that is not in its header.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct TransactionTerms {
-    /// Each transaction of the producer has an epoch of its own (`transaction.version` 2).
+    /// Whether the producer epoch is bumped after every transaction (`transaction.version` 2).
     pub ends_epochs: bool,
-    /// For the first batch: under it the coordinator was asked.
+    /// Verification guard, for the first batch of a transaction.
     pub ticket: Option<Ticket>,
 }
 
-/// A batch that may be appended.
+/// A validated batch, ready to be appended.
 #[derive(Clone, Debug)]
 pub struct AcceptedBatch {
-    /// Its header, as it will stand in the log but for offset, epoch and the broker's time.
+    /// The header as it will be written, except for the offset, leader epoch and log append time.
     pub header: BatchHeader,
-    /// The whole batch, header included; the log writes its own header before the body.
+    /// The whole batch, including the header. The log writes its own header before the body.
     pub bytes: Bytes,
-    /// The broker's time, when the topic wants it stamped: the log does that with offset and epoch.
+    /// Log append time, if the topic uses it. The log sets it together with the offset and leader epoch.
     pub log_append_time: Option<TimestampMs>,
-    /// What it is appended under, if it belongs to a transaction.
+    /// Transaction state, if the batch is transactional.
     pub terms: TransactionTerms,
 }
 
-/// Judges what a producer sent for one partition, and rewrites it where the topic says so.
+/// Validates the records produced to one partition, and recompresses them if the topic requires it.
 ///
 /// # Errors
-/// The refusal, with the code that Kafka gives.
+/// Returns the same error codes as Kafka.
 pub fn judge_record_set(
     records: Bytes,
     rules: &ProduceRules,
@@ -151,7 +151,7 @@ fn invalid(message: impl Into<String>) -> ProduceRefusal {
     ProduceRefusal::new(ErrorCode::InvalidRecord, message)
 }
 
-/// A produce carries exactly one batch of format v2 a partition.
+/// Checks that the records are exactly one v2 batch, and returns its header.
 fn one_batch(records: &Bytes) -> Result<BatchHeader, ProduceRefusal> {
     if records.is_empty() {
         return Err(invalid("Produce requests must have exactly one record batch per partition, but this has none"));
@@ -216,7 +216,7 @@ fn check_timestamp(header: &BatchHeader, rules: &ProduceRules, now: TimestampMs)
     if rules.timestamp_type == TimestampType::LogAppendTime {
         return Ok(());
     }
-    // Of the two the first record's own time is to be believed; the other is held against the records later.
+    // The base timestamp is a real record's timestamp. The max timestamp is checked against the records later.
     let (oldest, newest) = (header.base_timestamp, header.max_timestamp.max(header.base_timestamp));
     let too_old = oldest != TimestampMs::NONE
         && rules.timestamp_before_max_ms != i64::MAX
@@ -233,7 +233,7 @@ fn check_timestamp(header: &BatchHeader, rules: &ProduceRules, now: TimestampMs)
     Ok(())
 }
 
-/// The records of a batch, decompressed within the limit.
+/// Decompresses a batch's records, up to the size limit.
 fn body(header: &BatchHeader, records: &Bytes, rules: &ProduceRules) -> Result<Vec<u8>, ProduceRefusal> {
     let mut out = Vec::new();
     compression::decompress(header.codec()?, &records[HEADER_LEN..], rules.decompressed_limit, &mut out)
@@ -275,8 +275,8 @@ fn recompress(
         is_dense &= record.offset_delta == at;
         max_timestamp = max_timestamp.max(record.timestamp);
     }
-    // The records stay as they are where they count their offsets as they must: no second copy of what a small batch
-    // may have grown to.
+    // Reuse the records if their offset deltas are consecutive. This avoids a second copy of the decompressed data,
+    // which can be much larger than the batch.
     let rebuilt = if is_dense {
         rewrap(&BatchHeader { max_timestamp, ..*header }, &body, target)?
     } else {
@@ -290,7 +290,7 @@ fn recompress(
     })
 }
 
-/// The same records in another codec.
+/// Compresses the same records with another codec.
 fn rewrap(header: &BatchHeader, body: &[u8], target: Compression) -> Result<Vec<u8>, ProduceRefusal> {
     let mut rebuilt = vec![0; HEADER_LEN];
     compression::compress(target, body, &mut rebuilt).map_err(BatchError::from)?;
@@ -303,8 +303,7 @@ fn rewrap(header: &BatchHeader, body: &[u8], target: Compression) -> Result<Vec<
     Ok(rebuilt)
 }
 
-/// Records whose offsets do not count up by one get the offsets that their order gives them, as Kafka does it
-/// (`LogValidator.buildRecordsAndAssignOffsets`).
+/// Rebuilds a batch with consecutive offsets, as Kafka does (`LogValidator.buildRecordsAndAssignOffsets`).
 fn renumber(header: &BatchHeader, body: &[u8], target: Compression) -> Result<Vec<u8>, ProduceRefusal> {
     let mut builder = BatchBuilder::new(BuilderOptions {
         compression: target,
@@ -358,7 +357,7 @@ mod tests {
     }
 
     #[test]
-    fn a_sound_batch_is_passed_on_untouched() {
+    fn valid_batch_is_accepted_unchanged() {
         let records = batch(Codec::Lz4, &[None, None], NOW);
         let accepted = judge_record_set(records.clone(), &rules(), 9, NOW).unwrap();
         assert_eq!(accepted.bytes.as_ptr(), records.as_ptr(), "no copy");
@@ -386,7 +385,7 @@ mod tests {
     }
 
     #[test]
-    fn the_topics_codec_wins_over_the_producers() {
+    fn recompresses_with_the_topics_codec() {
         let rules = ProduceRules { compression: Some(Compression::of(Codec::Zstd)), ..rules() };
         let accepted = judge_record_set(batch(Codec::Gzip, &[None; 9], NOW), &rules, 9, NOW).unwrap();
         assert_eq!(accepted.header.codec(), Ok(Codec::Zstd));
@@ -395,7 +394,7 @@ mod tests {
     }
 
     #[test]
-    fn records_in_another_codec_are_the_same_records() {
+    fn recompression_preserves_records() {
         let read = |batch: &[u8]| {
             let (header, mut scratch) = (validate_crc(batch).unwrap(), Vec::new());
             let records = RecordsIter::of(&header, batch, &mut scratch, 1 << 20).unwrap();
@@ -411,13 +410,13 @@ mod tests {
     }
 
     #[test]
-    fn records_that_count_wrong_are_numbered_by_their_order() {
+    fn renumbers_non_consecutive_offsets() {
         let mut builder = BatchBuilder::new(BuilderOptions::default());
         for at in [0, 5] {
             builder.append_at(at, &RecordToWrite { timestamp: NOW, value: Some(b"v"), ..RecordToWrite::default() });
         }
         let mut sent = builder.build().unwrap();
-        // The header tells the truth about how many there are.
+        // Make the last offset delta match the record count.
         sent[23..27].copy_from_slice(&1i32.to_be_bytes());
         let crc = compute_crc(&sent);
         sent[17..21].copy_from_slice(&crc.to_be_bytes());
@@ -429,7 +428,7 @@ mod tests {
     }
 
     #[test]
-    fn what_uncompressed_would_pass_the_limit_is_too_large() {
+    fn rejects_batch_that_is_too_large_uncompressed() {
         let plain = ProduceRules { compression: Some(Compression::NONE), max_message_bytes: 2000, ..rules() };
         let mut builder =
             BatchBuilder::new(BuilderOptions { compression: Compression::of(Codec::Gzip), ..Default::default() });
@@ -445,7 +444,7 @@ mod tests {
     }
 
     #[test]
-    fn timestamps_outside_the_window_are_refused() {
+    fn rejects_timestamps_out_of_range() {
         assert_eq!(code(batch(Codec::None, &[None], NOW + 3_600_001), &rules()), ErrorCode::InvalidTimestamp);
         let strict = ProduceRules { timestamp_before_max_ms: 10, ..rules() };
         assert_eq!(code(batch(Codec::None, &[None], NOW + -11), &strict), ErrorCode::InvalidTimestamp);

@@ -1,5 +1,5 @@
-//! Client quotas: whom one holds (`limits`), what was used of it lately and how long that is too much (`window`,
-//! `accounts`), and the one that the controller keeps for changes (`mutations`, over `bucket`).
+//! Client quotas: quota lookup (`limits`), usage tracking and throttle times (`window`, `accounts`), and the controller
+//! mutation quota (`mutations`, built on `bucket`).
 
 mod accounts;
 mod bucket;
@@ -12,24 +12,24 @@ pub use limits::{Holder, Limits};
 pub use mutations::{Asker, MutationQuotas};
 pub use window::{Span, Window};
 
-/// What a quota of users and clients counts.
+/// The resource that a client quota limits.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Resource {
     /// Bytes of produce requests.
     Produce,
-    /// Bytes of records in answers to fetches.
+    /// Bytes of records in fetch responses.
     Fetch,
-    /// Time that the broker works on requests, in percent of one core.
+    /// Request processing time, in percent of one core.
     Request,
     /// Partitions that are created or deleted.
     Mutations,
 }
 
 impl Resource {
-    /// All of them.
+    /// All quota types.
     pub const ALL: [Resource; 4] = [Resource::Produce, Resource::Fetch, Resource::Request, Resource::Mutations];
 
-    /// The name of its quota.
+    /// Returns the quota's config key.
     pub const fn key(self) -> &'static str {
         match self {
             Resource::Produce => "producer_byte_rate",
@@ -39,7 +39,7 @@ impl Resource {
         }
     }
 
-    /// Its name in metrics (`QuotaType`).
+    /// Returns the name used in metrics (`QuotaType`).
     pub const fn name(self) -> &'static str {
         match self {
             Resource::Produce => "Produce",

@@ -1,21 +1,19 @@
-//! Data replication as followers do it: what to fetch, what to make of an answer, where to cut a log that diverged
+//! Follower side of replication: what to fetch, how to handle responses, and where to truncate a diverged log
 //! (`AbstractFetcherThread.scala`, KIP-101, KIP-279, KIP-320, KIP-595).
 //!
-//! # How it is driven
-//! A follower has one [`FollowerState`] for each partition and term, made when the controller names a leader:
-//! 1. [`FollowerState::wants`] says what to ask the leader for: records, or where its log ends or begins.
-//! 2. The leader's answer goes into [`FollowerState::answered`] or [`FollowerState::located`], which give an [`Action`]:
-//!    - [`Action::Append`]: append the records of the answer, if any, then call [`FollowerState::appended`], and give the
-//!      answer's high watermark to `PartitionState::follow`, its log start to the log. If the append fails:
-//!      [`FollowerState::append_failed`].
-//!    - [`Action::Truncate`], [`Action::StartOver`]: cut the log, call `PartitionState::clamp`, then
-//!      [`FollowerState::truncated`]. If that fails: [`FollowerState::append_failed`].
-//!    - [`Action::Nothing`].
-//! 3. An answer that does not come: [`FollowerState::delay`].
+//! # Usage
+//! A follower has one [`FollowerState`] per partition and leader epoch, created when the controller names a leader.
+//! 1. [`FollowerState::wants`] returns the next request: a fetch, or the leader's log end or start offset.
+//! 2. Pass the response to [`FollowerState::answered`] or [`FollowerState::located`], which return an [`Action`].
+//! 3. If no response arrives, call [`FollowerState::delay`].
 //!
-//! A log is never cut to its high watermark: only to where the leader's log says that the two part.
-//! [`FetcherSession`] is the follower's half of a fetch session (KIP-227). [`AlterQueue`] is the order in which a broker's
-//! proposals for in-sync sets go to the controller.
+//! For [`Action::Append`], append any records and call [`FollowerState::appended`]. Then pass the response's high
+//! watermark to `PartitionState::follow`, and its log start offset to the log. For [`Action::Truncate`] and
+//! [`Action::StartOver`], truncate the log, then call `PartitionState::clamp` and [`FollowerState::truncated`]. If the
+//! append or the truncation fails, call [`FollowerState::append_failed`].
+//!
+//! A log is never truncated to its high watermark, only to where it diverges from the leader's. [`FetcherSession`] is
+//! the follower side of a fetch session (KIP-227). [`AlterQueue`] orders a broker's AlterPartition requests.
 
 mod alter_queue;
 mod follower;
@@ -29,5 +27,5 @@ pub use throttle::{Throttle, ThrottledReplicas};
 
 use logbus_model::{PartitionId, Uuid};
 
-/// A partition by its topic's id and its index.
+/// A partition, identified by topic ID and index.
 pub type ReplicaKey = (Uuid, PartitionId);

@@ -1,10 +1,10 @@
-//! The transaction coordinator's machine: the transactional ids of one `__transaction_state` partition (KIP-98, KIP-360,
-//! KIP-890).
+//! Transaction coordinator state machine: the transactional IDs of one `__transaction_state` partition (KIP-98,
+//! KIP-360, KIP-890).
 //!
-//! A [`Shard`] is a [`Machine`](crate::coordinator::Machine). An end is written in two steps: once the first is committed
-//! nothing can change it any more, whoever asked is answered, and the id is among the [`Shard::unmarked`]; whoever runs the
-//! machine writes markers into the partitions, and says so with [`Command::Marked`]. A machine that took over in the middle
-//! finds the same ids there.
+//! A [`Shard`] is a [`Machine`](crate::coordinator::Machine). A transaction ends in two steps. Once the prepare record
+//! is committed, the outcome is final, the client gets its response, and the ID appears in [`Shard::unmarked`]. The
+//! runtime then writes the markers to the partitions and sends [`Command::Marked`]. After a failover, the new
+//! coordinator finds the same IDs there.
 
 mod command;
 mod config;

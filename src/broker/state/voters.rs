@@ -49,7 +49,8 @@ pub fn validate_voter_change(quorum: &QuorumView<'_>, change: VoterSetChange) ->
     if is_static && !matches!(change, VoterSetChange::Update(_)) {
         return Err(Refusal::new(
             ErrorCode::UnsupportedVersion,
-            "Cluster doesn't support changing voters: they are named by controller.quorum.voters (kraft.version 0).",
+            "Cluster doesn't support changing voters: they are statically configured in controller.quorum.voters \
+             (kraft.version 0).",
         ));
     }
     let (VoterSetChange::Add(key) | VoterSetChange::Remove(key) | VoterSetChange::Update(key)) = change;
@@ -93,15 +94,15 @@ fn add(quorum: &QuorumView<'_>, key: ReplicaKey) -> Result<Vec<ReplicaKey>, Refu
 fn remove(quorum: &QuorumView<'_>, key: ReplicaKey) -> Result<Vec<ReplicaKey>, Refusal> {
     let remaining: Vec<ReplicaKey> = quorum.voters.iter().copied().filter(|voter| *voter != key).collect();
     if remaining.is_empty() {
-        let text = "The last voter cannot be removed: nobody would be left to decide.";
+        let text = "The last voter cannot be removed: the quorum needs at least one voter.";
         return Err(Refusal::new(ErrorCode::InvalidRequest, text));
     }
     let live = remaining.iter().filter(|voter| quorum.live_voters.contains(&voter.id)).count();
     if live * 2 <= remaining.len() {
         // Kafka appends such a change and then times out, so clients already expect this error code.
         let text = format!(
-            "Removing voter {} would leave the quorum without a majority: {live} of the {} remaining voters respond. \
-             Start or remove the unresponsive voters first.",
+            "Removing voter {} would leave the quorum without a majority: only {live} of {} remaining voters would \
+             be reachable. Start or remove the unreachable voters first.",
             key.id,
             remaining.len()
         );

@@ -1,4 +1,4 @@
-//! What a run of records touched, and what that means for one broker.
+//! The changes made by a sequence of metadata records, and their effect on one broker.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
@@ -7,31 +7,31 @@ use super::image::{ConfigResource, MetadataImage};
 use super::topics::PartitionImage;
 use logbus_model::{BrokerId, PartitionId, TopicName, Uuid};
 
-/// The parts of an image that differ from the image before.
+/// The parts of an image that differ from the previous image.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct MetadataChanges {
     topics: BTreeMap<Uuid, (Option<TopicName>, BTreeSet<PartitionId>)>,
-    /// Resources whose dynamic configuration changed or went.
+    /// Resources whose dynamic config was changed or removed.
     pub configs: BTreeSet<ConfigResource>,
     /// Brokers that were registered, changed or unregistered.
     pub brokers: BTreeSet<BrokerId>,
-    /// Whether a controller registered.
+    /// Whether a controller was registered or unregistered.
     pub controllers: bool,
     /// Whether a feature's level changed.
     pub features: bool,
     /// Whether client quotas changed.
     pub quotas: bool,
-    /// Whether access control entries changed.
+    /// Whether ACLs changed.
     pub acls: bool,
     /// Whether SCRAM credentials or delegation tokens changed.
     pub credentials: bool,
 }
 
-/// What one broker must do about one partition.
+/// An action that a broker must take for one partition.
 #[derive(Clone, Debug, PartialEq)]
 pub enum LocalChange {
-    /// It leads the partition, with new facts. `new_epoch` says that its leadership is new or was renewed: then it
-    /// begins a leader epoch at its log end offset.
+    /// The broker leads the partition, whose state changed. If `new_epoch` is set, it starts a leader epoch at its log
+    /// end offset.
     Lead {
         /// Topic name.
         topic: TopicName,
@@ -39,12 +39,12 @@ pub enum LocalChange {
         topic_id: Uuid,
         /// Partition index.
         partition: PartitionId,
-        /// The partition as decided.
+        /// New partition state.
         state: Arc<PartitionImage>,
         /// Whether the leader epoch is new to this broker.
         new_epoch: bool,
     },
-    /// It follows another broker, or waits for a leader.
+    /// The broker follows another broker, or waits for a leader.
     Follow {
         /// Topic name.
         topic: TopicName,
@@ -52,10 +52,10 @@ pub enum LocalChange {
         topic_id: Uuid,
         /// Partition index.
         partition: PartitionId,
-        /// The partition as decided.
+        /// New partition state.
         state: Arc<PartitionImage>,
     },
-    /// It no longer holds a replica.
+    /// The broker no longer hosts a replica.
     Remove {
         /// Topic name.
         topic: TopicName,
@@ -79,22 +79,22 @@ impl MetadataChanges {
         entry.1.insert(partition);
     }
 
-    /// Whether nothing that a broker acts on changed.
+    /// Returns whether nothing relevant to a broker changed.
     pub fn is_empty(&self) -> bool {
         *self == MetadataChanges::default()
     }
 
-    /// Topics that were created, deleted or changed.
+    /// Returns the topics that were created, deleted or changed.
     pub fn topics(&self) -> impl Iterator<Item = Uuid> {
         self.topics.keys().copied()
     }
 
-    /// Partitions of a topic that were created or changed.
+    /// Returns a topic's partitions that were created or changed.
     pub fn partitions_of(&self, topic: Uuid) -> impl Iterator<Item = PartitionId> {
         self.topics.get(&topic).into_iter().flat_map(|(_, partitions)| partitions.iter().copied())
     }
 
-    /// Adds what later records touched.
+    /// Merges in the changes of later records.
     pub fn merge(&mut self, later: MetadataChanges) {
         for (id, (name, partitions)) in later.topics {
             let entry = self.topics.entry(id).or_default();
@@ -110,7 +110,7 @@ impl MetadataChanges {
         self.credentials |= later.credentials;
     }
 
-    /// Everything that differs between two images, for a broker that skips from one to the other by a snapshot.
+    /// Computes all differences between two images, for a broker that loads a snapshot.
     pub fn between(old: &MetadataImage, new: &MetadataImage) -> MetadataChanges {
         let mut changes = MetadataChanges::default();
         for (id, topic) in new.topics.differences(&old.topics).chain(old.topics.differences(&new.topics)) {
@@ -138,14 +138,15 @@ impl MetadataChanges {
         changes
     }
 
-    /// Topics that `old` has and `new` has not, by name, wherever their replicas were. `self` is what changed between the two.
+    /// Returns the IDs of the deleted topics by name, including topics without local replicas. `self` must be the
+    /// changes from `old` to `new`.
     pub fn deleted_topics(&self, old: &MetadataImage, new: &MetadataImage) -> HashMap<TopicName, Uuid> {
         let gone = self.topics().filter(|id| new.topic_by_id(*id).is_none());
         gone.filter_map(|id| Some((old.topic_by_id(id)?.name.clone(), id))).collect()
     }
 
-    /// What `broker` must do to go from `old` to `new`, where `self` is what changed between them. Removals come first,
-    /// so that a topic deleted and created again under one name finds its directory's name free.
+    /// Returns the actions that take `broker` from `old` to `new`. `self` must be the changes between them. Removals
+    /// come first, so that a topic recreated under the same name can reuse its directory name.
     pub fn for_broker(&self, broker: BrokerId, old: &MetadataImage, new: &MetadataImage) -> Vec<LocalChange> {
         let mut removals = Vec::new();
         let mut rest = Vec::new();
@@ -205,7 +206,7 @@ mod tests {
     }
 
     #[test]
-    fn a_deleted_topic_is_told_where_no_replica_of_it_was_and_also_if_its_name_is_taken_again() {
+    fn reports_deleted_topics_without_local_replicas_or_recreated() {
         let mut loader = MetadataLoader::default();
         let first = step(&mut loader, &[created("t", 1001), created("u", 1002)]);
         assert!(first.changes.deleted_topics(&first.old, &first.new).is_empty());

@@ -1,4 +1,4 @@
-//! Brokers as the cluster knows them.
+//! Broker registrations in the metadata image.
 
 use std::sync::Arc;
 
@@ -6,20 +6,20 @@ use super::topics::DirectoryId;
 use logbus_model::{BrokerId, Uuid};
 use logbus_wire::records::metadata::{self as records, RegisterBrokerRecord};
 
-/// Where one listener of a broker is reached.
+/// Advertised address of one broker listener.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Endpoint {
-    /// Listener name, `PLAINTEXT`.
+    /// Listener name, such as `PLAINTEXT`.
     pub name: Arc<str>,
     /// Advertised host.
     pub host: Arc<str>,
     /// Advertised port.
     pub port: u16,
-    /// Security protocol as the protocol numbers it (`SecurityProtocol.id`).
+    /// Security protocol ID (`SecurityProtocol.id`).
     pub security_protocol: i16,
 }
 
-/// `SecurityProtocol.name` for its number.
+/// Returns `SecurityProtocol.name` for a protocol ID.
 pub const fn security_protocol_name(id: i16) -> &'static str {
     match id {
         0 => "PLAINTEXT",
@@ -30,50 +30,50 @@ pub const fn security_protocol_name(id: i16) -> &'static str {
     }
 }
 
-/// A broker's registration: what `RegisterBrokerRecord` said and what changed since.
+/// A broker's registration: its `RegisterBrokerRecord` with all later changes applied.
 #[derive(Clone, Debug, PartialEq)]
 pub struct BrokerRegistration {
     /// The broker's node id.
     pub id: BrokerId,
-    /// The offset of its registration in the metadata log; newer incarnations have larger ones.
+    /// Broker epoch, which is the offset of the registration record. Newer incarnations have higher epochs.
     pub epoch: i64,
-    /// Drawn anew at every start of the process.
+    /// Random ID generated at every process start.
     pub incarnation: Uuid,
-    /// Its listeners, in the order in which it named them.
+    /// Listeners, in registration order.
     pub endpoints: Vec<Endpoint>,
     /// `broker.rack`.
     pub rack: Option<Arc<str>>,
-    /// Feature ranges it supports, by name.
+    /// Supported features as (name, min level, max level).
     pub features: Vec<(String, i16, i16)>,
-    /// Whether it is kept from leading and from in-sync sets.
+    /// Whether the broker is fenced, which excludes it from leadership and ISRs.
     pub fenced: bool,
-    /// Whether it asked for a controlled shutdown.
+    /// Whether the broker is in controlled shutdown.
     pub in_controlled_shutdown: bool,
-    /// Its online log directories.
+    /// Online log directories.
     pub log_dirs: Vec<Uuid>,
-    /// Directories that take no new replicas (KIP-1066); `None` until the broker says.
+    /// Log directories that accept no new replicas (KIP-1066). `None` until the broker reports them.
     pub cordoned_log_dirs: Option<Vec<Uuid>>,
 }
 
 impl BrokerRegistration {
-    /// The endpoint of a listener.
+    /// Returns the endpoint of a listener.
     pub fn endpoint(&self, listener: &str) -> Option<&Endpoint> {
         self.endpoints.iter().find(|endpoint| &*endpoint.name == listener)
     }
 
-    /// Whether it may lead partitions and stand in in-sync sets.
+    /// Returns whether the broker may lead partitions and be in ISRs.
     pub fn is_active(&self) -> bool {
         !self.fenced && !self.in_controlled_shutdown
     }
 
-    /// Whether none of its directories takes new replicas (KIP-1066).
+    /// Returns whether all of the broker's log directories are cordoned (KIP-1066).
     pub fn is_cordoned(&self) -> bool {
         let cordoned = self.cordoned_log_dirs.as_deref().unwrap_or_default();
         !self.log_dirs.is_empty() && self.log_dirs.iter().all(|dir| cordoned.contains(dir))
     }
 
-    /// Whether a replica in this directory can be reached (`DirectoryId.isOnline`). A broker that named no directories is
-    /// from before it had to (KIP-858): nothing is known against any of its replicas.
+    /// Returns whether a log directory is online (`DirectoryId.isOnline`). A broker that registered no directories
+    /// predates KIP-858, so all its replicas count as online.
     pub fn has_online_dir(&self, directory: Uuid) -> bool {
         match directory {
             DirectoryId::UNASSIGNED | DirectoryId::MIGRATING => true,
@@ -110,7 +110,7 @@ impl BrokerRegistration {
         }
     }
 
-    /// The record that would establish this registration.
+    /// Returns the record that recreates this registration.
     pub fn to_record(&self) -> RegisterBrokerRecord {
         RegisterBrokerRecord {
             broker_id: self.id.get(),

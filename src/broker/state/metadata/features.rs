@@ -1,10 +1,10 @@
-//! Features: what this build supports, what a new cluster begins with, and which version of each record that means.
+//! Supported features, bootstrap feature levels, and the record versions for each `metadata.version`.
 
 use logbus_wire::records::metadata::{FeatureLevelRecord, MetadataRecord};
 
-/// `metadata.version`, the feature that settles the versions of metadata records.
+/// `metadata.version`, the feature that determines the versions of metadata records.
 pub const METADATA_VERSION_FEATURE: &str = "metadata.version";
-/// Dynamic voters (KIP-853). Its level lives in the log's control records, not among the finalized features.
+/// Dynamic quorum (KIP-853). Its level is stored in control records, not with the finalized features.
 pub const KRAFT_FEATURE: &str = "kraft.version";
 /// The transaction protocol (KIP-890).
 pub const TRANSACTION_FEATURE: &str = "transaction.version";
@@ -17,21 +17,21 @@ pub const SHARE_FEATURE: &str = "share.version";
 /// Streams groups (KIP-1071).
 pub const STREAMS_FEATURE: &str = "streams.version";
 
-/// The `metadata.version` that new clusters begin with: 4.4-IV2.
+/// The `metadata.version` of new clusters: 4.4-IV2.
 pub const LATEST_METADATA_VERSION: i16 = 33;
 
 /// A range of levels of one feature.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct FeatureRange {
-    /// The feature.
+    /// Feature name.
     pub name: &'static str,
-    /// Lowest level; 0 is "not enabled".
+    /// Lowest level. 0 means disabled.
     pub min: i16,
     /// Highest level.
     pub max: i16,
 }
 
-/// What brokers and controllers of this build support: the ranges of Apache Kafka 4.4.
+/// Feature ranges that this build supports, the same as Apache Kafka 4.4.
 pub const SUPPORTED_FEATURES: [FeatureRange; 7] = [
     FeatureRange { name: ELR_FEATURE, min: 0, max: 1 },
     FeatureRange { name: GROUP_FEATURE, min: 0, max: 1 },
@@ -42,12 +42,12 @@ pub const SUPPORTED_FEATURES: [FeatureRange; 7] = [
     FeatureRange { name: TRANSACTION_FEATURE, min: 0, max: 2 },
 ];
 
-/// The supported range of a feature.
+/// Returns the supported range of a feature.
 pub fn supported_feature(name: &str) -> Option<FeatureRange> {
     SUPPORTED_FEATURES.into_iter().find(|range| range.name == name)
 }
 
-/// The records that `kafka-storage format` of Kafka 4.4 puts into the first snapshot of the metadata log.
+/// Returns the records that Kafka 4.4's `kafka-storage format` writes to the first snapshot of the metadata log.
 pub fn bootstrap_records() -> Vec<MetadataRecord> {
     let level = |name: &str, feature_level| {
         MetadataRecord::FeatureLevelRecord(FeatureLevelRecord { name: name.to_owned(), feature_level })
@@ -62,7 +62,7 @@ pub fn bootstrap_records() -> Vec<MetadataRecord> {
     ]
 }
 
-/// The schema version in which a record is written under a level of `metadata.version` (`MetadataVersion`).
+/// Returns the schema version for writing a record at a given `metadata.version` (`MetadataVersion`).
 pub fn record_version(record: &MetadataRecord, metadata_version: i16) -> i16 {
     let stepped = |steps: &[(i16, i16)]| {
         steps.iter().rev().find(|(level, _)| metadata_version >= *level).map_or(0, |(_, version)| *version)

@@ -1,4 +1,4 @@
-//! The image itself.
+//! The metadata image and its accessors.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -13,12 +13,12 @@ use logbus_wire::records::metadata::{
     AccessControlEntryRecord, DelegationTokenRecord, EntityData, RegisterControllerRecord, UserScramCredentialRecord,
 };
 
-/// What a dynamic configuration belongs to (`ConfigResource.Type`).
+/// Type of a config resource (`ConfigResource.Type`).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum ConfigKind {
     /// A topic.
     Topic,
-    /// A broker, or all of them when the name is empty.
+    /// A broker, or the cluster-wide default if the name is empty.
     Broker,
     /// A client metrics subscription (KIP-714).
     ClientMetrics,
@@ -27,11 +27,11 @@ pub enum ConfigKind {
 }
 
 impl ConfigKind {
-    /// Every kind that can be stored.
+    /// All types that can be stored in the metadata log.
     pub const ALL: [ConfigKind; 4] =
         [ConfigKind::Topic, ConfigKind::Broker, ConfigKind::ClientMetrics, ConfigKind::Group];
 
-    /// The number in requests and records.
+    /// Returns the code used in requests and records.
     pub const fn code(self) -> i8 {
         match self {
             ConfigKind::Topic => 2,
@@ -41,12 +41,12 @@ impl ConfigKind {
         }
     }
 
-    /// The kind for a number, when it is one that can be stored (broker loggers, 8, cannot).
+    /// Returns the type for a code, or `None` if it cannot be stored, like broker loggers (8).
     pub fn from_code(code: i8) -> Option<ConfigKind> {
         Self::ALL.into_iter().find(|kind| kind.code() == code)
     }
 
-    /// `ConfigResource.Type.name`.
+    /// Returns `ConfigResource.Type.name`.
     pub const fn name(self) -> &'static str {
         match self {
             ConfigKind::Topic => "TOPIC",
@@ -57,32 +57,32 @@ impl ConfigKind {
     }
 }
 
-/// The owner of dynamic configuration.
+/// A resource that has dynamic configs.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct ConfigResource {
-    /// What it is.
+    /// Resource type.
     pub kind: ConfigKind,
-    /// Its name; empty for the defaults of all brokers.
+    /// Resource name. Empty for the cluster-wide broker defaults.
     pub name: Arc<str>,
 }
 
 impl ConfigResource {
-    /// Pairs the two.
+    /// Creates a resource from its type and name.
     pub fn new(kind: ConfigKind, name: impl AsRef<str>) -> ConfigResource {
         ConfigResource { kind, name: Arc::from(name.as_ref()) }
     }
 
-    /// A topic's configuration.
+    /// Returns the resource for a topic.
     pub fn topic(name: &str) -> ConfigResource {
         Self::new(ConfigKind::Topic, name)
     }
 
-    /// One broker's dynamic configuration.
+    /// Returns the resource for one broker.
     pub fn broker(id: BrokerId) -> ConfigResource {
         Self::new(ConfigKind::Broker, id.to_string())
     }
 
-    /// The dynamic defaults of all brokers.
+    /// Returns the resource for the cluster-wide broker defaults.
     pub fn all_brokers() -> ConfigResource {
         Self::new(ConfigKind::Broker, "")
     }
@@ -101,26 +101,26 @@ pub struct Features {
 }
 
 impl Features {
-    /// The level of a feature, 0 when it is not enabled.
+    /// Returns a feature's level, or 0 if it is disabled.
     pub fn level(&self, name: &str) -> i16 {
         self.levels.get(name).copied().unwrap_or(0)
     }
 
-    /// The level of `metadata.version`, 0 before the cluster is bootstrapped.
+    /// Returns the level of `metadata.version`, or 0 before the cluster is bootstrapped.
     pub fn metadata_version(&self) -> i16 {
         self.level(METADATA_VERSION_FEATURE)
     }
 
-    /// All enabled features by name.
+    /// Returns all enabled features, sorted by name.
     pub fn iter(&self) -> impl Iterator<Item = (&str, i16)> {
         self.levels.iter().map(|(name, level)| (name.as_str(), *level))
     }
 }
 
-/// How far an image has come in the metadata log.
+/// Position of an image in the metadata log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct LogPosition {
-    /// Offset of the last record in it; -1 for none.
+    /// Offset of the last applied record, or -1.
     pub offset: Offset,
     /// Epoch of that record.
     pub epoch: LeaderEpoch,
@@ -132,7 +132,7 @@ impl Default for LogPosition {
     }
 }
 
-/// A client quota's entity: its parts sorted by type, a `None` name meaning the default of the type.
+/// A client quota entity as (type, name) pairs sorted by type. A `None` name is the default entity of that type.
 pub type QuotaEntity = Vec<(String, Option<String>)>;
 
 pub(super) fn quota_entity(parts: &[EntityData]) -> QuotaEntity {
@@ -141,7 +141,7 @@ pub(super) fn quota_entity(parts: &[EntityData]) -> QuotaEntity {
     entity
 }
 
-/// Everything that the metadata log says, at one offset. Cloning takes a few reference counts.
+/// The cluster metadata at one offset of the metadata log. Cloning only increments a few reference counts.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct MetadataImage {
     pub(super) position: LogPosition,
@@ -161,123 +161,123 @@ pub struct MetadataImage {
 }
 
 impl MetadataImage {
-    /// How far this image has come in the log.
+    /// Returns the image's position in the log.
     pub fn position(&self) -> LogPosition {
         self.position
     }
 
-    /// The offset of the last record in this image.
+    /// Returns the offset of the last record in this image.
     pub fn offset(&self) -> Offset {
         self.position.offset
     }
 
-    /// Finalized features.
+    /// Returns the finalized features.
     pub fn features(&self) -> &Features {
         &self.features
     }
 
-    /// The level of `kraft.version`, which control records settle and no record of the metadata: 1 once the log names the
-    /// voters with their directories.
+    /// Returns the level of `kraft.version`, which comes from control records, not metadata records. It is 1 once the
+    /// log lists the voters with their directory IDs.
     pub fn kraft_version(&self) -> i16 {
         self.kraft_version
     }
 
-    /// Registered brokers by id.
+    /// Returns the registered brokers, sorted by ID.
     pub fn brokers(&self) -> impl Iterator<Item = &Arc<BrokerRegistration>> {
         self.brokers.values()
     }
 
-    /// One broker's registration.
+    /// Returns a broker's registration.
     pub fn broker(&self, id: BrokerId) -> Option<&Arc<BrokerRegistration>> {
         self.brokers.get(&id)
     }
 
-    /// Whether a broker is registered, unfenced and not shutting down.
+    /// Returns whether a broker is registered, unfenced and not shutting down.
     pub fn is_active(&self, id: BrokerId) -> bool {
         self.broker(id).is_some_and(|broker| broker.is_active())
     }
 
-    /// Registered controllers by id.
+    /// Returns the registered controllers, sorted by ID.
     pub fn controllers(&self) -> impl Iterator<Item = &RegisterControllerRecord> {
         self.controllers.values()
     }
 
-    /// One controller's registration.
+    /// Returns a controller's registration.
     pub fn controller(&self, id: BrokerId) -> Option<&RegisterControllerRecord> {
         self.controllers.get(&id)
     }
 
-    /// A topic by name.
+    /// Looks up a topic by name.
     pub fn topic(&self, name: &str) -> Option<&Arc<TopicImage>> {
         self.topics.get(self.topic_ids.get(name)?)
     }
 
-    /// A topic by id.
+    /// Looks up a topic by ID.
     pub fn topic_by_id(&self, id: Uuid) -> Option<&Arc<TopicImage>> {
         self.topics.get(&id)
     }
 
-    /// A topic's id.
+    /// Returns a topic's ID.
     pub fn topic_id(&self, name: &str) -> Option<Uuid> {
         self.topic_ids.get(name).copied()
     }
 
-    /// One partition of a topic by name.
+    /// Looks up a partition by topic name and index.
     pub fn partition(&self, topic: &str, index: PartitionId) -> Option<&Arc<PartitionImage>> {
         self.topic(topic)?.partition(index)
     }
 
-    /// Every topic, in no order a person would expect.
+    /// Returns all topics, in arbitrary order.
     pub fn topics(&self) -> impl Iterator<Item = &Arc<TopicImage>> {
         self.topics.values()
     }
 
-    /// How many topics there are.
+    /// Returns the number of topics.
     pub fn topic_count(&self) -> usize {
         self.topics.len()
     }
 
-    /// How many partitions there are.
+    /// Returns the number of partitions.
     pub fn partition_count(&self) -> usize {
         self.partition_count
     }
 
-    /// The dynamic configuration of a resource: what was set on it, nothing inherited.
+    /// Returns a resource's dynamic config overrides, without inherited values.
     pub fn config(&self, resource: &ConfigResource) -> Option<&Arc<BTreeMap<String, String>>> {
         self.configs.get(resource)
     }
 
-    /// Resources with dynamic configuration.
+    /// Returns all resources that have dynamic configs.
     pub fn configs(&self) -> impl Iterator<Item = (&ConfigResource, &Arc<BTreeMap<String, String>>)> {
         self.configs.iter()
     }
 
-    /// Client quotas by entity.
+    /// Returns all client quotas by entity.
     pub fn quotas(&self) -> impl Iterator<Item = (&QuotaEntity, &BTreeMap<String, f64>)> {
         self.quotas.iter()
     }
 
-    /// The quotas of one entity.
+    /// Returns the quotas of one entity.
     pub fn quotas_of(&self, entity: &QuotaEntity) -> Option<&BTreeMap<String, f64>> {
         self.quotas.get(entity)
     }
 
-    /// Access control entries.
+    /// Returns all ACLs.
     pub fn acls(&self) -> impl Iterator<Item = &AccessControlEntryRecord> {
         self.acls.values()
     }
 
-    /// SCRAM credentials.
+    /// Returns all SCRAM credentials.
     pub fn scram_credentials(&self) -> impl Iterator<Item = &UserScramCredentialRecord> {
         self.scram.values()
     }
 
-    /// Delegation tokens.
+    /// Returns all delegation tokens.
     pub fn delegation_tokens(&self) -> impl Iterator<Item = &DelegationTokenRecord> {
         self.tokens.values()
     }
 
-    /// The first producer id of the next block to be given out.
+    /// Returns the first producer ID of the next block.
     pub fn next_producer_id(&self) -> i64 {
         self.next_producer_id
     }

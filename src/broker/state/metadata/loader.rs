@@ -1,4 +1,4 @@
-//! Committed records in, published images out.
+//! Builds and publishes metadata images from committed records.
 
 use std::sync::Arc;
 
@@ -8,49 +8,49 @@ use super::image::{LogPosition, MetadataImage};
 use logbus_model::{LeaderEpoch, Offset};
 use logbus_wire::records::metadata::MetadataRecord;
 
-/// A step from one published image to the next.
+/// A transition from one published image to the next.
 #[derive(Clone, Debug)]
 pub struct MetadataUpdate {
-    /// The image before.
+    /// Previous image.
     pub old: Arc<MetadataImage>,
-    /// The image now.
+    /// New image.
     pub new: Arc<MetadataImage>,
-    /// What differs.
+    /// Differences between the two.
     pub changes: MetadataChanges,
 }
 
-/// A record that cannot be applied at its place in the log.
+/// A record that cannot be applied at its position in the log.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum LoadError {
-    /// It contradicts the image.
+    /// The record is inconsistent with the image.
     #[error("metadata log offset {offset}: {source}")]
     Apply {
-        /// Where it stands.
+        /// Offset of the record.
         offset: Offset,
-        /// What is wrong with it.
+        /// The inconsistency.
         source: ApplyError,
     },
-    /// A transaction marker in the wrong place.
+    /// A misplaced transaction marker.
     #[error("metadata log offset {offset}: {what}")]
     Transaction {
-        /// Where it stands.
+        /// Offset of the marker.
         offset: Offset,
-        /// What is wrong with it.
+        /// Description of the problem.
         what: &'static str,
     },
 }
 
-/// Builds images from committed records. Records of a metadata transaction (KIP-868) are held back until it ends, so an
-/// image never shows half of a command.
+/// Builds images from committed records. The records of a metadata transaction (KIP-868) are not published until it
+/// ends, so an image never shows a partial operation.
 #[derive(Clone, Debug, Default)]
 pub struct MetadataLoader {
-    /// Everything applied so far, an open transaction included.
+    /// Image with all records applied, including an open transaction.
     working: MetadataImage,
     changes: MetadataChanges,
-    /// The image before an open transaction, and what had changed by then.
+    /// The image and the accumulated changes at the start of the open transaction.
     before_transaction: Option<(MetadataImage, MetadataChanges)>,
     published: Arc<MetadataImage>,
-    /// The end of the log as seen, also where the last records changed nothing or belong to an open transaction.
+    /// Position of the last record, even if it changed nothing or is in an open transaction.
     last: LogPosition,
 }
 
@@ -61,30 +61,30 @@ impl MetadataLoader {
         MetadataLoader { working: image.clone(), published: Arc::new(image), last, ..Default::default() }
     }
 
-    /// Position of the last record that was given to the loader.
+    /// Returns the position of the last record loaded.
     pub fn last(&self) -> LogPosition {
         self.last
     }
 
-    /// The newest image that holds no half of a transaction.
+    /// Returns the latest image without a partial transaction.
     pub fn stable(&self) -> &MetadataImage {
         self.before_transaction.as_ref().map_or(&self.working, |(image, _)| image)
     }
 
-    /// Whether a transaction is open.
+    /// Returns whether a transaction is open.
     pub fn in_transaction(&self) -> bool {
         self.before_transaction.is_some()
     }
 
-    /// Takes a control record: it moves the position and changes nothing else.
+    /// Advances the position past a control record.
     pub fn skip(&mut self, offset: Offset, epoch: LeaderEpoch) {
         self.advance(offset, epoch);
     }
 
-    /// Takes the level of `kraft.version` from a control record, or from where the node began.
+    /// Sets the level of `kraft.version`, from a control record or from the node's initial state.
     pub fn set_kraft_version(&mut self, level: i16) {
         self.working.kraft_version = level;
-        // Voters are no part of a transaction.
+        // Voter changes are not part of a transaction.
         if let Some((before, _)) = &mut self.before_transaction {
             before.kraft_version = level;
         }
@@ -95,18 +95,18 @@ impl MetadataLoader {
         self.working.position = self.last;
     }
 
-    /// Takes the committed record at `offset`.
+    /// Loads the committed record at `offset`.
     ///
     /// # Errors
-    /// When the record contradicts the image or a transaction marker stands in the wrong place.
+    /// Fails if the record is inconsistent with the image, or is a misplaced transaction marker.
     pub fn load(&mut self, offset: Offset, epoch: LeaderEpoch, record: &MetadataRecord) -> Result<(), LoadError> {
         let wrong = |what| Err(LoadError::Transaction { offset, what });
         match record {
             MetadataRecord::BeginTransactionRecord(_) => {
                 if self.in_transaction() {
-                    return wrong("a transaction begins inside another");
+                    return wrong("BeginTransactionRecord inside an open transaction");
                 }
-                // Not a copy: where a whole log is read, all that it changed so far waits here.
+                // Move the changes instead of cloning them. During a full replay they cover the whole log so far.
                 self.before_transaction = Some((self.working.clone(), std::mem::take(&mut self.changes)));
             }
             MetadataRecord::EndTransactionRecord(_) => match self.before_transaction.take() {
@@ -114,11 +114,11 @@ impl MetadataLoader {
                     let later = std::mem::replace(&mut self.changes, before);
                     self.changes.merge(later);
                 }
-                None => return wrong("a transaction ends that did not begin"),
+                None => return wrong("EndTransactionRecord without an open transaction"),
             },
             MetadataRecord::AbortTransactionRecord(_) => match self.before_transaction.take() {
                 Some((image, changes)) => (self.working, self.changes) = (image, changes),
-                None => return wrong("a transaction is aborted that did not begin"),
+                None => return wrong("AbortTransactionRecord without an open transaction"),
             },
             other => {
                 self.working.apply(other, &mut self.changes).map_err(|source| LoadError::Apply { offset, source })?
@@ -128,7 +128,7 @@ impl MetadataLoader {
         Ok(())
     }
 
-    /// The step since the last call, when the image moved at all; nothing while a transaction is open.
+    /// Returns the update since the last call, or `None` if the image has not advanced or a transaction is open.
     pub fn publish(&mut self) -> Option<MetadataUpdate> {
         if self.in_transaction() || self.working.position() == self.published.position() {
             return None;
@@ -138,7 +138,7 @@ impl MetadataLoader {
         Some(MetadataUpdate { old, new, changes: std::mem::take(&mut self.changes) })
     }
 
-    /// Replaces everything by a snapshot's image and says what differs.
+    /// Replaces the state with a snapshot's image and returns the differences.
     pub fn replace(&mut self, image: MetadataImage) -> MetadataUpdate {
         let old = Arc::clone(&self.published);
         *self = MetadataLoader::new(image);
@@ -149,14 +149,14 @@ impl MetadataLoader {
 }
 
 impl MetadataImage {
-    /// This image, said to be at `position`: for images read from a snapshot.
+    /// Sets the position of an image read from a snapshot.
     #[must_use]
     pub fn at(mut self, position: LogPosition) -> MetadataImage {
         self.position = position;
         self
     }
 
-    /// This image, with the level of `kraft.version` that a snapshot's control records tell.
+    /// Sets the level of `kraft.version` from a snapshot's control records.
     #[must_use]
     pub fn with_kraft_version(mut self, level: i16) -> MetadataImage {
         self.kraft_version = level;
@@ -188,18 +188,18 @@ mod tests {
     }
 
     #[test]
-    fn the_level_of_the_voters_is_shown_with_the_next_image() {
+    fn kraft_version_is_published_with_the_next_image() {
         let mut loader = MetadataLoader::default();
         load(&mut loader, &[begin(), topic(1)]).unwrap();
         loader.skip(loader.last().offset.next(), LeaderEpoch(1));
         loader.set_kraft_version(1);
         assert_eq!(loader.stable().kraft_version(), 1);
         load(&mut loader, &[MetadataRecord::AbortTransactionRecord(AbortTransactionRecord::default())]).unwrap();
-        assert_eq!(loader.publish().unwrap().new.kraft_version(), 1, "no transaction takes it back");
+        assert_eq!(loader.publish().unwrap().new.kraft_version(), 1, "an abort does not revert kraft.version");
     }
 
     #[test]
-    fn a_transaction_is_seen_whole_or_not_at_all() {
+    fn transaction_is_published_atomically() {
         let mut loader = MetadataLoader::default();
         load(&mut loader, &[begin(), topic(1), topic(2)]).unwrap();
         assert!(loader.publish().is_none());
@@ -212,7 +212,7 @@ mod tests {
     }
 
     #[test]
-    fn what_changed_before_in_and_after_a_transaction_is_told_together() {
+    fn merges_changes_before_in_and_after_a_transaction() {
         let mut loader = MetadataLoader::default();
         let end = MetadataRecord::EndTransactionRecord(EndTransactionRecord::default());
         load(&mut loader, &[topic(1), begin(), topic(2), end, topic(3)]).unwrap();
@@ -232,7 +232,7 @@ mod tests {
     }
 
     #[test]
-    fn markers_in_the_wrong_place_are_refused() {
+    fn rejects_misplaced_transaction_markers() {
         let end = MetadataRecord::EndTransactionRecord(EndTransactionRecord::default());
         assert!(matches!(load(&mut MetadataLoader::default(), &[end]), Err(LoadError::Transaction { .. })));
         assert!(matches!(
@@ -242,7 +242,7 @@ mod tests {
     }
 
     #[test]
-    fn a_snapshot_replaces_the_image_and_names_what_differs() {
+    fn snapshot_replaces_the_image_and_reports_changes() {
         let mut loader = MetadataLoader::default();
         load(&mut loader, &[topic(1), topic(2)]).unwrap();
         loader.publish();

@@ -1,4 +1,4 @@
-//! A map that many versions share.
+//! A copy-on-write hash map whose versions share memory.
 
 use std::borrow::Borrow;
 use std::collections::HashMap;
@@ -6,14 +6,15 @@ use std::collections::hash_map::DefaultHasher;
 use std::hash::{BuildHasherDefault, Hash, Hasher};
 use std::sync::Arc;
 
-/// Enough that one shard of 100,000 topics is small, few enough that copying the spine costs a microsecond or two.
+/// Large enough to keep a shard of 100,000 topics small, and small enough to copy the shard array in a microsecond or
+/// two.
 const SHARDS: usize = 256;
 
-/// Zero keys: the order of a map must not differ from run to run.
+/// The hasher has fixed keys, so that iteration order is the same in every run.
 type Shard<K, V> = HashMap<K, V, BuildHasherDefault<DefaultHasher>>;
 
-/// A hash map in 256 reference-counted shards. A clone shares all of them; a change to a shared map copies one shard and
-/// the spine, a change to an unshared map copies nothing.
+/// A hash map split into 256 reference-counted shards. A clone shares all of them. Modifying a shared map copies one
+/// shard and the shard array, and modifying an unshared map copies nothing.
 #[derive(Clone, Debug)]
 pub struct Shards<K, V> {
     spine: Arc<[Arc<Shard<K, V>>]>,
@@ -31,7 +32,7 @@ impl<K: Hash + Eq + Clone, V: Clone> Shards<K, V> {
     fn place<Q: Hash + ?Sized>(key: &Q) -> usize {
         let mut hasher = DefaultHasher::default();
         key.hash(&mut hasher);
-        // The inner map uses the low bits of the same hash; the high ones keep its buckets spread.
+        // Use the high bits, because the inner map picks buckets from the low bits of the same hash.
         (hasher.finish() >> 56) as usize % SHARDS
     }
 
@@ -40,7 +41,7 @@ impl<K: Hash + Eq + Clone, V: Clone> Shards<K, V> {
         Arc::make_mut(&mut Arc::make_mut(&mut self.spine)[at])
     }
 
-    /// The value of `key`.
+    /// Returns the value for `key`.
     pub fn get<Q: Hash + Eq + ?Sized>(&self, key: &Q) -> Option<&V>
     where
         K: Borrow<Q>,
@@ -48,7 +49,7 @@ impl<K: Hash + Eq + Clone, V: Clone> Shards<K, V> {
         self.spine[Self::place(key)].get(key)
     }
 
-    /// Whether there is a value for `key`.
+    /// Returns whether the map contains `key`.
     pub fn contains_key<Q: Hash + Eq + ?Sized>(&self, key: &Q) -> bool
     where
         K: Borrow<Q>,
@@ -56,25 +57,25 @@ impl<K: Hash + Eq + Clone, V: Clone> Shards<K, V> {
         self.get(key).is_some()
     }
 
-    /// The value of `key`, to be changed in this version only.
+    /// Returns the value for `key` for modification. Other versions of the map are not affected.
     pub fn get_mut<Q: Hash + Eq + ?Sized>(&mut self, key: &Q) -> Option<&mut V>
     where
         K: Borrow<Q>,
     {
         if !self.contains_key(key) {
-            return None; // copying a shard to find nothing would be waste
+            return None; // avoid copying a shard for a missing key
         }
         self.shard_mut(key).get_mut(key)
     }
 
-    /// Sets the value of `key` and gives back the one it had.
+    /// Inserts a value and returns the previous one.
     pub fn insert(&mut self, key: K, value: V) -> Option<V> {
         let old = self.shard_mut(&key).insert(key, value);
         self.len += usize::from(old.is_none());
         old
     }
 
-    /// Takes `key` out.
+    /// Removes `key` and returns its value.
     pub fn remove<Q: Hash + Eq + ?Sized>(&mut self, key: &Q) -> Option<V>
     where
         K: Borrow<Q>,
@@ -87,32 +88,32 @@ impl<K: Hash + Eq + Clone, V: Clone> Shards<K, V> {
         old
     }
 
-    /// How many keys there are.
+    /// Returns the number of entries.
     pub fn len(&self) -> usize {
         self.len
     }
 
-    /// Whether there are none.
+    /// Returns whether the map is empty.
     pub fn is_empty(&self) -> bool {
         self.len == 0
     }
 
-    /// All pairs, in an order that depends on the keys alone.
+    /// Iterates over all entries, in an order that depends only on the keys.
     pub fn iter(&self) -> impl Iterator<Item = (&K, &V)> {
         self.spine.iter().flat_map(|shard| shard.iter())
     }
 
-    /// All keys.
+    /// Iterates over all keys.
     pub fn keys(&self) -> impl Iterator<Item = &K> {
         self.iter().map(|(key, _)| key)
     }
 
-    /// All values.
+    /// Iterates over all values.
     pub fn values(&self) -> impl Iterator<Item = &V> {
         self.iter().map(|(_, value)| value)
     }
 
-    /// The pairs of `self` that `other` has not, or has with a different value. Shared shards are not looked into.
+    /// Returns the entries of `self` that are missing or different in `other`. Shared shards are skipped.
     pub fn differences<'a>(&'a self, other: &'a Self) -> impl Iterator<Item = (&'a K, &'a V)>
     where
         V: PartialEq,
@@ -141,7 +142,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn an_older_version_keeps_what_it_had(steps in prop::collection::vec((0u16..64, prop::option::of(any::<u8>())), 1..200)) {
+        fn older_versions_are_unchanged(steps in prop::collection::vec((0u16..64, prop::option::of(any::<u8>())), 1..200)) {
             let mut map: Shards<u16, u8> = Shards::default();
             let mut model = BTreeMap::new();
             let mut versions = Vec::new();
@@ -161,7 +162,7 @@ mod tests {
     }
 
     #[test]
-    fn a_version_that_differs_in_one_key_differs_in_that_key_only() {
+    fn differences_returns_only_changed_keys() {
         let mut old: Shards<u32, u32> = Shards::default();
         for key in 0..10_000 {
             old.insert(key, key);

@@ -1,4 +1,4 @@
-//! An image as the records that rebuild it, in the order in which Kafka's image writer puts them.
+//! Converts an image into snapshot records, in the same order as Kafka's image writer.
 
 use super::features::METADATA_VERSION_FEATURE;
 use super::image::MetadataImage;
@@ -6,9 +6,9 @@ use logbus_wire::records::metadata::{
     ClientQuotaRecord, ConfigRecord, EntityData, FeatureLevelRecord, MetadataRecord, ProducerIdsRecord, TopicRecord,
 };
 
-/// The records of a snapshot of `image`, made one at a time: a snapshot of 100,000 partitions is never held as a whole.
+/// Returns the snapshot records of `image` lazily, so that a snapshot of 100,000 partitions is never fully in memory.
 pub fn image_records(image: &MetadataImage) -> impl Iterator<Item = MetadataRecord> {
-    // `metadata.version` goes first: it says in which versions the rest is written.
+    // `metadata.version` comes first, because it determines the versions of the other records.
     let mut levels: Vec<(&str, i16)> = image.features().iter().collect();
     levels.sort_by_key(|(name, _)| (*name != METADATA_VERSION_FEATURE, *name));
     let features = levels.into_iter().map(|(name, feature_level)| {
@@ -130,7 +130,7 @@ mod tests {
     }
 
     #[test]
-    fn an_image_is_rebuilt_by_its_own_records_through_their_bytes() {
+    fn image_round_trips_through_encoded_records() {
         let mut image = MetadataImage::default();
         for record in sample() {
             image.apply(&record, &mut MetadataChanges::default()).unwrap();

@@ -8,7 +8,7 @@ use super::apply::ApplyError;
 use logbus_model::{BrokerId, LeaderEpoch, PartitionId, TopicName, Uuid};
 use logbus_wire::records::metadata::{PartitionChangeRecord, PartitionRecord};
 
-/// Replica lists: four stand in line, so that the usual partition takes no heap for them.
+/// A replica list. Up to four entries are stored inline, so a typical partition needs no heap allocation.
 pub type Replicas = SmallVec<[BrokerId; 4]>;
 
 /// The reserved directory ids of KIP-858.
@@ -16,31 +16,31 @@ pub type Replicas = SmallVec<[BrokerId; 4]>;
 pub struct DirectoryId;
 
 impl DirectoryId {
-    /// A broker that is leaving ZooKeeper: never written by logbus, read for what it is.
+    /// Used by a broker that is migrating from ZooKeeper. logbus reads it, but never assigns it.
     pub const MIGRATING: Uuid = Uuid(0);
-    /// No directory chosen yet.
+    /// No directory is assigned yet.
     pub const UNASSIGNED: Uuid = Uuid(1);
-    /// In a directory that is offline, not known which.
+    /// The replica is in an unknown offline directory.
     pub const LOST: Uuid = Uuid(2);
 
-    /// Whether the id is one of Kafka's first hundred, which no directory may have.
+    /// Returns whether an ID is among the first 100, which Kafka reserves.
     pub const fn is_reserved(id: Uuid) -> bool {
         id.0 < 100
     }
 }
 
-/// Whether a partition's leader was elected from the in-sync set (KIP-704).
+/// Leader recovery state (KIP-704).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Default)]
 pub enum RecoveryState {
-    /// It was, or it has caught up since.
+    /// The leader was elected from the ISR, or has finished recovery.
     #[default]
     Recovered,
-    /// It was not: data may be missing until the leader says it has recovered.
+    /// The leader was elected uncleanly. Data may be missing until it reports that it has recovered.
     Recovering,
 }
 
 impl RecoveryState {
-    /// The number in records and requests.
+    /// Returns the code used in records and requests.
     pub const fn code(self) -> i8 {
         match self {
             RecoveryState::Recovered => 0,
@@ -48,36 +48,36 @@ impl RecoveryState {
         }
     }
 
-    /// The state for a number; anything but 1 is recovered.
+    /// Returns the state for a code. Any value other than 1 is `Recovered`.
     pub const fn from_code(code: i8) -> RecoveryState {
         if code == 1 { RecoveryState::Recovering } else { RecoveryState::Recovered }
     }
 }
 
-/// A topic and its partitions, which are numbered without a gap.
+/// A topic and its consecutively numbered partitions.
 #[derive(Clone, Debug, PartialEq)]
 pub struct TopicImage {
-    /// Its name.
+    /// Topic name.
     pub name: TopicName,
-    /// Its id, drawn at creation.
+    /// Topic ID, generated at creation.
     pub id: Uuid,
-    /// Its partitions, by index.
+    /// Partitions by index.
     pub partitions: Vec<Arc<PartitionImage>>,
 }
 
 impl TopicImage {
-    /// One partition.
+    /// Returns one partition.
     pub fn partition(&self, index: PartitionId) -> Option<&Arc<PartitionImage>> {
         self.partitions.get(usize::try_from(index).ok()?)
     }
 
-    /// Partitions with their indexes.
+    /// Iterates over the partitions with their indexes.
     pub fn iter(&self) -> impl Iterator<Item = (PartitionId, &Arc<PartitionImage>)> {
         self.partitions.iter().enumerate().map(|(i, p)| (i as PartitionId, p))
     }
 }
 
-/// What the cluster has decided about one partition (`PartitionRegistration`).
+/// The controller's state of one partition (`PartitionRegistration`).
 #[derive(Clone, Debug, PartialEq, Default)]
 pub struct PartitionImage {
     /// Assigned replicas; the first is the preferred leader.
@@ -86,33 +86,34 @@ pub struct PartitionImage {
     pub directories: SmallVec<[Uuid; 1]>,
     /// In-sync replicas.
     pub isr: Replicas,
-    /// The lists that are empty as a rule; `None` when all of them are.
+    /// Replica lists that are usually empty. `None` if all of them are.
     pub exceptions: Option<Box<Exceptions>>,
     /// The leader, or [`BrokerId::NONE`].
     pub leader: BrokerId,
-    /// Whether the leader came from the in-sync set.
+    /// Leader recovery state.
     pub recovery: RecoveryState,
-    /// Raised at every change of leader.
+    /// Incremented on every leader change.
     pub leader_epoch: LeaderEpoch,
-    /// Raised at every change of anything.
+    /// Incremented on every change.
     pub partition_epoch: i32,
 }
 
-/// Lists of replicas that most partitions have empty all their lives: they cost those that have one.
+/// Replica lists that are always empty for most partitions. They are boxed, so that only partitions that use them need
+/// the memory.
 #[derive(Clone, Debug, PartialEq, Default)]
 pub struct Exceptions {
-    /// Eligible leader replicas (KIP-966): out of sync, but known to have everything committed.
+    /// Eligible leader replicas (KIP-966): not in the ISR, but known to have every committed record.
     pub elr: Replicas,
-    /// Who led last, kept when neither `isr` nor `elr` can lead.
+    /// Last known leader, kept for when no ISR or ELR member can lead.
     pub last_known_elr: Replicas,
-    /// Replicas that a reassignment takes away.
+    /// Replicas being removed by a reassignment.
     pub removing: Replicas,
-    /// Replicas that a reassignment adds.
+    /// Replicas being added by a reassignment.
     pub adding: Replicas,
 }
 
 impl Exceptions {
-    /// The form in which a partition holds them.
+    /// Boxes the lists, or returns `None` if all are empty.
     pub fn boxed(self) -> Option<Box<Exceptions>> {
         (self != Exceptions::default()).then(|| Box::new(self))
     }
@@ -130,12 +131,12 @@ impl PartitionImage {
     /// The "leader does not change" value of `PartitionChangeRecord`.
     pub const NO_LEADER_CHANGE: i32 = -2;
 
-    /// Whether `broker` is one of the replicas.
+    /// Returns whether `broker` is a replica.
     pub fn has_replica(&self, broker: BrokerId) -> bool {
         self.replicas.contains(&broker)
     }
 
-    /// The directory of `broker`'s replica, when it is one.
+    /// Returns the log directory of `broker`'s replica, if it has one.
     pub fn directory_of(&self, broker: BrokerId) -> Option<Uuid> {
         let at = self.replicas.iter().position(|id| *id == broker)?;
         self.directories.get(at).copied()
@@ -145,22 +146,23 @@ impl PartitionImage {
         self.exceptions.as_deref().map_or(&[], |exceptions| list(exceptions))
     }
 
-    /// Eligible leader replicas.
+    /// Returns the eligible leader replicas.
     pub fn elr(&self) -> &[BrokerId] {
         self.exception(|e| &e.elr)
     }
 
-    /// Who led last, when nobody can lead.
+    /// Returns the last known leader, which is kept while no replica can lead.
     pub fn last_known_elr(&self) -> &[BrokerId] {
         self.exception(|e| &e.last_known_elr)
     }
 
-    /// Whether what `broker` has may decide what the partition's records are: it is in sync, or the last that was.
+    /// Returns whether `broker`'s log may be authoritative for the partition: it is in the ISR, the ELR or the last
+    /// known ELR.
     pub fn relies_on(&self, broker: BrokerId) -> bool {
         self.relied_upon().any(|id| id == broker)
     }
 
-    /// Whether that is so of another broker.
+    /// Returns whether the log of a broker other than `broker` may be authoritative.
     pub fn relies_on_others_than(&self, broker: BrokerId) -> bool {
         self.relied_upon().any(|id| id != broker)
     }
@@ -169,22 +171,22 @@ impl PartitionImage {
         self.isr.iter().chain(self.elr()).chain(self.last_known_elr()).copied()
     }
 
-    /// Replicas that a reassignment takes away.
+    /// Returns the replicas being removed by a reassignment.
     pub fn removing(&self) -> &[BrokerId] {
         self.exception(|e| &e.removing)
     }
 
-    /// Replicas that a reassignment adds.
+    /// Returns the replicas being added by a reassignment.
     pub fn adding(&self) -> &[BrokerId] {
         self.exception(|e| &e.adding)
     }
 
-    /// Whether a reassignment is under way.
+    /// Returns whether a reassignment is in progress.
     pub fn is_reassigning(&self) -> bool {
         !self.adding().is_empty() || !self.removing().is_empty()
     }
 
-    /// This partition without eligible leader replicas.
+    /// Clears the ELR and the last known ELR.
     pub(super) fn clear_elr(&mut self) {
         if let Some(exceptions) = self.exceptions.take() {
             let Exceptions { removing, adding, .. } = *exceptions;
@@ -219,10 +221,11 @@ impl PartitionImage {
         })
     }
 
-    /// This partition after a change record; fields that the record leaves out stay (`PartitionRegistration.merge`).
+    /// Returns the partition with a change record applied. Fields that the record omits are unchanged
+    /// (`PartitionRegistration.merge`).
     ///
     /// # Errors
-    /// When the record names another number of directories than there are replicas.
+    /// Fails if the numbers of directories and replicas differ.
     pub fn merged(&self, record: &PartitionChangeRecord) -> Result<PartitionImage, ApplyError> {
         let mut next = self.clone();
         let mut exceptions = next.exceptions.take().map_or_else(Exceptions::default, |exceptions| *exceptions);
@@ -241,7 +244,7 @@ impl PartitionImage {
         if let Some(directories) = &record.directories {
             next.directories = directories.iter().copied().collect();
         } else if record.replicas.is_some() {
-            // Records from before directories were assigned (KIP-858) change replicas alone.
+            // Records from before KIP-858 change the replicas without listing directories.
             let kept = |id: &BrokerId| self.directory_of(*id).unwrap_or(DirectoryId::MIGRATING);
             next.directories = next.replicas.iter().map(kept).collect();
         }
@@ -259,7 +262,7 @@ impl PartitionImage {
         Ok(next)
     }
 
-    /// The record that would establish this partition.
+    /// Returns the record that recreates this partition.
     pub fn to_record(&self, topic: Uuid, partition: PartitionId) -> PartitionRecord {
         let nullable = |ids: &[BrokerId]| (!ids.is_empty()).then(|| raw(ids));
         PartitionRecord {

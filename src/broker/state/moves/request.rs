@@ -1,53 +1,53 @@
-//! What becomes of a request to move a replica (AlterReplicaLogDirs).
+//! Validation of AlterReplicaLogDirs requests.
 
 use logbus_model::{ErrorCode, Uuid};
 
-/// The directory that a replica is to move to.
+/// State of the destination log directory.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Destination {
     /// The broker has no such directory.
     NotFound,
-    /// It has failed.
+    /// The directory has failed.
     Offline,
-    /// It takes no new replicas (`cordoned.log.dirs`, KIP-1066).
+    /// The directory accepts no new replicas (`cordoned.log.dirs`, KIP-1066).
     Cordoned(Uuid),
-    /// It is in use.
+    /// The directory is online.
     Online(Uuid),
 }
 
-/// The replica that is to move.
+/// State of the replica on this broker.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Hosted {
-    /// The cluster has no such partition, as far as this broker knows.
+    /// The partition is not in this broker's metadata.
     Unknown,
-    /// Other brokers hold it.
+    /// Only other brokers host the partition.
     Elsewhere,
-    /// Its directory has failed.
+    /// The replica's directory has failed.
     Offline,
-    /// It lies in a directory, and may be on its way to another already.
+    /// The replica is online, and may already be moving.
     At {
-        /// Where its log is.
+        /// Directory of the current log.
         dir: Uuid,
-        /// Where its copy is.
+        /// Directory of the future log, if any.
         moving_to: Option<Uuid>,
     },
 }
 
-/// What to do about the request, in this order, and what to answer.
+/// The actions to take for a request, in field order, and its error code.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Verdict {
-    /// The move that is under way ends.
+    /// Whether to cancel the move in progress.
     pub cancel: bool,
-    /// The directory is where the replica shall be made, should it be assigned to this broker later.
+    /// Whether to remember the directory as preferred, in case the replica is assigned to this broker later.
     pub prefer: bool,
-    /// A move begins.
+    /// Whether to start a move.
     pub begin: bool,
-    /// The answer.
+    /// Error code for the response.
     pub code: ErrorCode,
 }
 
-/// Judges a request (`ReplicaManager.alterReplicaLogDirs`); `name_fits` tells whether the future directory's name is
-/// one that a file system takes.
+/// Validates a request (`ReplicaManager.alterReplicaLogDirs`). `name_fits` is whether the future log's directory name
+/// is short enough for the file system.
 pub fn judge(name_fits: bool, destination: Destination, hosted: Hosted) -> Verdict {
     let answer = |code| Verdict { cancel: false, prefer: false, begin: false, code };
     if !name_fits {
@@ -60,7 +60,7 @@ pub fn judge(name_fits: bool, destination: Destination, hosted: Hosted) -> Verdi
     };
     let is_cordoned = matches!(destination, Destination::Cordoned(_));
     match hosted {
-        // A move that leads there already may go on, and one back is no move.
+        // A move already headed there may continue, and naming the current directory is not a move.
         Hosted::At { dir, moving_to } if is_cordoned && dir != to && moving_to != Some(to) => {
             answer(ErrorCode::InvalidReplicaAssignment)
         }

@@ -1,4 +1,4 @@
-//! Moves by script, and by property: whatever happens to the current log, what is swapped in is the same log.
+//! Scenario and property tests for replica moves. After a swap the future log must equal the current log.
 
 use proptest::prelude::*;
 
@@ -16,12 +16,12 @@ fn seen(current: (i64, i64), copy: (i64, i64)) -> Seen {
 }
 
 #[test]
-fn a_copy_that_lacks_records_is_given_them() {
+fn copies_missing_records() {
     assert_eq!(Move::new(TO).next(&seen((0, 10), (0, 4)), NOW), Step::Copy);
 }
 
 #[test]
-fn a_throttled_copy_waits_but_not_for_long() {
+fn throttle_wait_is_capped() {
     let mut moving = Move::new(TO);
     let throttled = Seen { throttled_ms: 90_000, ..seen((0, 10), (0, 4)) };
     assert_eq!(moving.next(&throttled, NOW), Step::Wait(MOST_THROTTLED_MS));
@@ -29,17 +29,17 @@ fn a_throttled_copy_waits_but_not_for_long() {
 }
 
 #[test]
-fn the_controller_is_told_before_the_logs_are_swapped() {
+fn assigns_the_directory_before_the_swap() {
     let mut moving = Move::new(TO);
     let ready = seen((0, 10), (0, 10));
     assert_eq!(moving.next(&ready, NOW), Step::Tell);
     assert_eq!(moving.next(&ready, NOW), Step::Wait(IDLE_MS));
-    assert_eq!(moving.next(&seen((0, 12), (0, 10)), NOW), Step::Copy, "what comes meanwhile is copied");
+    assert_eq!(moving.next(&seen((0, 12), (0, 10)), NOW), Step::Copy, "new records are copied while waiting");
     assert_eq!(moving.next(&Seen { told: Told::Yes, ..ready }, NOW), Step::Swap);
 }
 
 #[test]
-fn the_controller_is_told_again_when_it_does_not_take_notice() {
+fn retries_the_directory_assignment() {
     let mut moving = Move::new(TO);
     let ready = seen((0, 10), (0, 10));
     assert_eq!(moving.next(&ready, NOW), Step::Tell);
@@ -48,20 +48,20 @@ fn the_controller_is_told_again_when_it_does_not_take_notice() {
 }
 
 #[test]
-fn a_cluster_without_directories_in_its_metadata_is_not_asked() {
+fn skips_assignment_if_metadata_version_lacks_it() {
     let ready = Seen { told: Told::NeedNot, ..seen((0, 10), (0, 10)) };
     assert_eq!(Move::new(TO).next(&ready, NOW), Step::Swap);
 }
 
 #[test]
-fn a_leader_that_never_pauses_is_swapped_once_little_is_lacking() {
+fn swaps_when_nearly_caught_up() {
     let near = Seen { near: true, told: Told::Yes, ..seen((0, 12), (0, 10)) };
     assert_eq!(Move::new(TO).next(&near, NOW), Step::Swap);
     assert_eq!(Move::new(TO).next(&Seen { near: false, ..near }, NOW), Step::Copy);
 }
 
 #[test]
-fn the_copy_begins_where_the_log_begins() {
+fn future_log_follows_the_log_start_offset() {
     let mut moving = Move::new(TO);
     assert_eq!(moving.next(&seen((50, 90), (0, 0)), NOW), Step::StartOver(Offset(50)));
     assert_eq!(moving.next(&seen((50, 90), (60, 90)), NOW), Step::StartOver(Offset(50)));
@@ -69,22 +69,22 @@ fn the_copy_begins_where_the_log_begins() {
 }
 
 #[test]
-fn a_copy_that_parts_from_the_log_is_cut_before_all_else() {
+fn truncates_a_diverged_future_log_first() {
     let parted = Seen { parted: Some(Offset(8)), told: Told::Yes, ..seen((0, 10), (0, 10)) };
     assert_eq!(Move::new(TO).next(&parted, NOW), Step::Cut(Offset(8)));
 }
 
 #[test]
-fn a_move_that_ends_early_is_taken_back_where_the_controller_may_have_heard_of_it() {
+fn cancelled_move_reverts_a_possible_assignment() {
     let mut moving = Move::new(TO);
     assert!(!moving.was_told(Told::No));
-    assert!(moving.was_told(Told::Yes), "told before a restart");
+    assert!(moving.was_told(Told::Yes), "assigned before a restart");
     moving.next(&seen((0, 10), (0, 10)), NOW);
     assert!(moving.was_told(Told::No));
 }
 
 #[test]
-fn requests_are_answered_as_kafka_answers_them() {
+fn validates_requests_like_kafka() {
     let here = |moving_to| Hosted::At { dir: Uuid(1), moving_to };
     let judged = |destination, hosted| {
         let v = judge(true, destination, hosted);
@@ -97,18 +97,18 @@ fn requests_are_answered_as_kafka_answers_them() {
     assert_eq!(judged(to, Hosted::Elsewhere), (ErrorCode::ReplicaNotAvailable, false, true, false));
     assert_eq!(judged(to, Hosted::Unknown), (ErrorCode::UnknownTopicOrPartition, false, true, false));
     assert_eq!(judged(to, here(None)), (ErrorCode::None, false, false, true));
-    assert_eq!(judged(to, here(Some(TO))), (ErrorCode::None, false, false, false), "it goes on");
-    assert_eq!(judged(to, here(Some(Uuid(3)))), (ErrorCode::None, true, false, true), "it begins anew");
+    assert_eq!(judged(to, here(Some(TO))), (ErrorCode::None, false, false, false), "the move continues");
+    assert_eq!(judged(to, here(Some(Uuid(3)))), (ErrorCode::None, true, false, true), "the move restarts");
     let back = Destination::Online(Uuid(1));
-    assert_eq!(judged(back, here(None)), (ErrorCode::None, false, false, false), "it lies there");
-    assert_eq!(judged(back, here(Some(TO))), (ErrorCode::None, true, false, false), "it stays");
+    assert_eq!(judged(back, here(None)), (ErrorCode::None, false, false, false), "already in the destination");
+    assert_eq!(judged(back, here(Some(TO))), (ErrorCode::None, true, false, false), "the move is cancelled");
     let cordoned = Destination::Cordoned(TO);
     assert_eq!(judged(cordoned, here(None)), (ErrorCode::InvalidReplicaAssignment, false, false, false));
     assert_eq!(judged(cordoned, here(Some(TO))), (ErrorCode::None, false, false, false));
     assert_eq!(judge(false, to, here(None)).code, ErrorCode::InvalidTopicException);
 }
 
-/// A log as far as moves know it: the epoch of each record, from `start` on.
+/// Model of a log: the leader epoch of each record from `start` on.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 struct Model {
     start: i64,
@@ -120,7 +120,7 @@ impl Model {
         Span { start: Offset(self.start), end: self.end() }
     }
 
-    /// Each term with its first offset.
+    /// Returns each leader epoch with its start offset.
     fn terms(&self) -> Vec<(i32, i64)> {
         let mut terms: Vec<(i32, i64)> = Vec::new();
         for (epoch, offset) in self.epochs.iter().zip(self.start..) {
@@ -167,22 +167,22 @@ impl ReplicaLog for Model {
     }
 }
 
-/// What happens to the current log and the move.
+/// An event that affects the current log or the move.
 #[derive(Clone, Debug)]
 enum Event {
-    /// The leader of the term appends.
+    /// The leader appends records.
     Append(usize),
-    /// Another leader, whose log is shorter: the end of this one is cut, and its term goes on.
+    /// A new leader with a shorter log: the current log is truncated, and a new epoch starts.
     Diverge(usize),
     /// Retention or DeleteRecords.
     Expire(usize),
-    /// The log is emptied and begins further on.
+    /// The log is emptied and restarts at a higher offset.
     Jump(i64),
-    /// The mover does some steps.
+    /// The move runs some steps.
     Steps(usize),
-    /// The controller takes the news.
+    /// The controller applies the directory assignment.
     Hear,
-    /// The broker is killed: the copy may have lost its end, and the move what it knew.
+    /// The broker is killed. The future log may lose its tail, and the move loses its state.
     Restart(usize),
 }
 
@@ -198,7 +198,7 @@ fn event() -> impl Strategy<Value = Event> {
     ]
 }
 
-/// Records that are copied at once.
+/// Number of records per copy step.
 const AT_ONCE: usize = 3;
 
 struct Rig {
@@ -284,10 +284,10 @@ impl Rig {
 
 proptest! {
     #[test]
-    fn what_is_swapped_in_is_the_same_log(events in prop::collection::vec(event(), 1..80)) {
+    fn swapped_log_equals_the_current_log(events in prop::collection::vec(event(), 1..80)) {
         let mut rig = Rig::new();
         events.iter().for_each(|event| rig.happen(event));
-        // Nothing more happens: the move comes to its end.
+        // Without further events the move completes.
         rig.happen(&Event::Steps(400));
         rig.happen(&Event::Hear);
         rig.happen(&Event::Steps(400));

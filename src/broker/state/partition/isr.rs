@@ -1,49 +1,49 @@
-//! A change of the in-sync set that a leader asks the controller for, and what comes of it (AlterPartition, KIP-497).
+//! ISR changes that a leader proposes to the controller, and their results (AlterPartition, KIP-497).
 
 use smallvec::SmallVec;
 
 use crate::metadata::Replicas;
 use logbus_model::{BrokerId, ErrorCode, LeaderEpoch};
 
-/// An in-sync set that a leader asks for.
+/// An ISR proposed by a leader.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct IsrProposal {
-    /// The leader's term.
+    /// Leader epoch.
     pub leader_epoch: LeaderEpoch,
-    /// The version of the assignment that it would replace.
+    /// Partition epoch that the proposal is based on.
     pub partition_epoch: i32,
-    /// The set, each with the broker epoch in which it fetched; -1 where that is not known, and for the leader itself,
-    /// whose epoch the sender fills in.
+    /// ISR members with the broker epochs from their fetches. The epoch is -1 if unknown, and for the leader, whose
+    /// epoch the sender fills in.
     pub isr: SmallVec<[(BrokerId, i64); 4]>,
 }
 
-/// The controller's answer for one partition.
+/// The controller's response for one partition.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum AlterOutcome {
-    /// Done, or so already.
+    /// The change was applied, or was already in effect.
     Accepted {
-        /// The partition's term.
+        /// Leader epoch.
         leader_epoch: LeaderEpoch,
-        /// Its version.
+        /// Partition epoch.
         partition_epoch: i32,
-        /// Its in-sync set.
+        /// The resulting ISR.
         isr: Replicas,
     },
-    /// Not done, or done by another's word.
+    /// An error. Depending on the code, the change may still have been applied.
     Refused(ErrorCode),
 }
 
-/// What an answer means to the leader that asked.
+/// Effect of an AlterPartition response on the leader.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Altered {
-    /// Nothing: it knows better by now.
+    /// The response is stale and was ignored.
     Late,
-    /// The set is as it asked for. The high watermark may move.
+    /// The proposed ISR is committed. The high watermark may advance.
     Committed,
-    /// The set is as it was, and will be. The high watermark may move.
+    /// The proposal was definitely rejected. The high watermark may advance.
     Withdrawn,
-    /// What the set is will be told by the metadata.
+    /// The outcome is unknown until the next metadata update.
     GivenUp,
-    /// It must ask again.
+    /// The proposal must be sent again.
     Retry,
 }

@@ -1,61 +1,61 @@
-//! What a leader keeps of its followers, and what follows from it: the high watermark and the in-sync set
-//! (`Replica.scala`, `Partition.maybeIncrementLeaderHW`, `maybeExpandIsr`, `maybeShrinkIsr`).
+//! A leader's follower state, and the high watermark and ISR changes derived from it (`Replica.scala`,
+//! `Partition.maybeIncrementLeaderHW`, `maybeExpandIsr`, `maybeShrinkIsr`).
 
 use super::isr::{Altered, IsrProposal};
 use super::{Assignment, IsrRules};
 use crate::metadata::Replicas;
 use logbus_model::{BrokerId, ErrorCode, LeaderEpoch, Offset, TimestampMs};
 
-/// How far a leader's log has come.
+/// End offsets of the leader's log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct LogEnds {
     /// The log end offset.
     pub end: Offset,
-    /// How much of it counts towards the high watermark: less while appends wait to be durable (`flush.messages`).
+    /// Offset that counts towards the high watermark. It is lower while appends wait for a sync (`flush.messages`).
     pub counted: Offset,
 }
 
-/// What the metadata says of a broker. The default is one that is not there.
+/// A broker's state in the metadata. The default is an unregistered broker.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct ReplicaEligibility {
-    /// The epoch of its registration, if it is registered.
+    /// Broker epoch, if the broker is registered.
     pub epoch: Option<i64>,
-    /// Neither fenced nor shutting down.
+    /// Whether the broker is neither fenced nor shutting down.
     pub active: bool,
 }
 
 /// A follower's fetch of one partition.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct FollowerFetch {
-    /// Who.
+    /// The follower's broker ID.
     pub follower: BrokerId,
-    /// The epoch under which it is registered as it says itself; -1 from those that do not say.
+    /// Broker epoch in the request, or -1 if the request has none.
     pub broker_epoch: i64,
-    /// Where it wants to go on: the end of its log.
+    /// Fetch offset, which is the follower's log end offset.
     pub offset: Offset,
-    /// The start of its log, or -1.
+    /// The follower's log start offset, or -1.
     pub log_start: Offset,
-    /// Whether the request names a leader epoch.
+    /// Whether the request has a leader epoch.
     pub knows_epoch: bool,
 }
 
-/// One follower as its leader knows it.
+/// The leader's state for one follower.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Follower {
-    /// Which broker.
+    /// Broker ID.
     pub id: BrokerId,
-    /// Its log end offset, -1 until it fetched in this leadership.
+    /// Log end offset, or -1 until the first fetch from this leader.
     pub log_end: Offset,
-    /// Its log start offset, -1 until it fetched in this leadership.
+    /// Log start offset, or -1 until the first fetch from this leader.
     pub log_start: Offset,
-    /// When it last had everything.
+    /// Last time that the follower was caught up.
     pub caught_up: TimestampMs,
-    /// The broker epoch that it last fetched under.
+    /// Broker epoch of the last fetch.
     broker_epoch: Option<i64>,
     standing: ReplicaEligibility,
-    /// Where the leader's log ended at its last fetch.
+    /// The leader's log end offset at the last fetch.
     seen_end: Offset,
-    /// When that was.
+    /// Time of the last fetch.
     fetched: TimestampMs,
 }
 
@@ -73,13 +73,13 @@ impl Follower {
         }
     }
 
-    /// Whether its broker is neither fenced nor shutting down, as far as is known.
+    /// Returns whether the broker is neither fenced nor shutting down, according to the latest metadata.
     pub const fn is_active(&self) -> bool {
         self.standing.active
     }
 
-    /// A new term of the same leader: its end stays known, but who is in sync has the full time to show it, and who is
-    /// not must fetch before it may join (`resetReplicaState`).
+    /// Resets the state for a new leader epoch (`resetReplicaState`). The log end offset is kept. An ISR member gets
+    /// the full lag time to fetch, and any other follower must fetch before it can join.
     fn begin_term(&mut self, in_sync: bool, leader_end: Offset, now: TimestampMs) {
         let since = if in_sync { now } else { TimestampMs(0) };
         (self.caught_up, self.fetched) = (since, since);
@@ -88,8 +88,9 @@ impl Follower {
         }
     }
 
-    /// Notes a fetch. It had everything now if it asks for the leader's end, and at its last fetch if it asks for what
-    /// was the end then: a follower of a busy leader never sees the end, and is in sync all the same.
+    /// Records a fetch. The follower is caught up now if it fetches at the leader's log end offset. It was caught up at
+    /// its previous fetch if it has reached the log end offset of that time. This keeps the follower of a busy leader
+    /// in sync.
     fn note(&mut self, fetch: &FollowerFetch, standing: ReplicaEligibility, leader_end: Offset, now: TimestampMs) {
         if fetch.offset >= leader_end {
             self.caught_up = self.caught_up.max(now);
@@ -108,20 +109,20 @@ impl Follower {
         self.log_end == leader_end || now - self.caught_up <= max_lag_ms
     }
 
-    /// Whether its broker may be in sync: active, and in the life in which it fetched (KIP-903).
+    /// Returns whether the follower may join the ISR: its broker is active, with the epoch of its last fetch (KIP-903).
     fn is_eligible(&self) -> bool {
         let same_life = self.broker_epoch.is_some_and(|epoch| epoch == -1 || self.standing.epoch == Some(epoch));
         self.standing.active && same_life
     }
 }
 
-/// The books of a leader that has followers.
+/// State of a leader that has followers.
 #[derive(Clone, Debug)]
 pub(super) struct Leading {
-    /// Where the log ended when the term began: a follower in sync has at least that.
+    /// Start offset of the leader epoch. A follower must reach it to join the ISR.
     epoch_start: Offset,
     followers: Vec<Follower>,
-    /// The in-sync set that the controller was asked for, while it did not answer.
+    /// ISR in the pending AlterPartition request.
     proposed: Option<Replicas>,
 }
 
@@ -138,7 +139,7 @@ impl Leading {
         &self.followers
     }
 
-    /// Keeps one line for each other replica. `new_term` has the log's end where a term begins.
+    /// Keeps one entry for each other replica. `new_epoch_start` is the log end offset if a new leader epoch starts.
     pub(super) fn assigned(
         &mut self,
         me: BrokerId,
@@ -155,7 +156,8 @@ impl Leading {
                     known.begin_term(in_sync, log_end, now);
                 }
                 if isr_before.contains(id) && !in_sync {
-                    // The controller has a reason. It must not hold back the others until it is heard of again.
+                    // The controller removed this follower from the ISR, so it must not hold back the high watermark
+                    // until it fetches again.
                     known.standing = ReplicaEligibility::default();
                 }
             } else {
@@ -170,7 +172,7 @@ impl Leading {
         }
     }
 
-    /// Notes a follower's fetch; `None` for a stranger.
+    /// Records a follower's fetch. Returns `None` if the broker is not a replica.
     pub(super) fn note(
         &mut self,
         fetch: &FollowerFetch,
@@ -191,7 +193,7 @@ impl Leading {
         known.map(|follower| follower.standing = standing).is_some()
     }
 
-    /// The smallest end of all logs that must have a record before it is committed.
+    /// Returns the lowest log end offset among the replicas that must have a record before it is committed.
     pub(super) fn committed(&self, isr: &Replicas, log_end: Offset, rules: IsrRules, now: TimestampMs) -> Offset {
         let mut committed = log_end;
         for follower in &self.followers {
@@ -207,13 +209,14 @@ impl Leading {
         committed
     }
 
-    /// How many replicas are about to join the in-sync set.
+    /// Returns the number of replicas that the pending proposal adds to the ISR.
     pub(super) fn joining(&self, isr: &Replicas) -> usize {
         self.proposed.as_ref().map_or(0, |proposed| proposed.iter().filter(|id| !isr.contains(id)).count())
     }
 
-    /// Asks for a follower to be in sync, if it is and nothing else is under way: it has all that is committed, and all
-    /// that was there when the term began, of which the leader does not know whether it was committed.
+    /// Proposes adding a follower to the ISR, unless a proposal is pending. The follower must have reached both the
+    /// high watermark and the start of the leader epoch, because records of earlier epochs may be committed without the
+    /// leader knowing.
     pub(super) fn expand(
         &mut self,
         follower: BrokerId,
@@ -233,7 +236,7 @@ impl Leading {
         Some(self.propose(me, assignment, isr))
     }
 
-    /// Asks for an in-sync set without those that lag, if there are any and nothing else is under way.
+    /// Proposes removing lagging followers from the ISR, unless a proposal is pending.
     pub(super) fn shrink(
         &mut self,
         me: BrokerId,
@@ -254,7 +257,8 @@ impl Leading {
     }
 
     fn propose(&mut self, me: BrokerId, assignment: &Assignment, isr: Replicas) -> IsrProposal {
-        // Who has not fetched yet has no epoch here; if it is not what it was, the controller took it out already.
+        // A follower that has not fetched yet has no epoch here. If its epoch changed, the controller has already
+        // removed it.
         let epoch_of = |id: BrokerId| {
             let known = self.followers.iter().find(|f| f.id == id && id != me);
             known.and_then(|f| f.broker_epoch).unwrap_or(-1)
@@ -268,20 +272,20 @@ impl Leading {
         proposal
     }
 
-    /// Whether an answer is to the proposal that is under way.
+    /// Returns whether `sent` is the pending proposal.
     pub(super) fn is_pending(&self, sent: &IsrProposal, assignment: &Assignment) -> bool {
         let (LeaderEpoch(epoch), version) = (assignment.leader_epoch, assignment.partition_epoch);
         let same = |proposed: &Replicas| proposed.iter().eq(sent.isr.iter().map(|(id, _)| id));
         (sent.leader_epoch.0, sent.partition_epoch) == (epoch, version) && self.proposed.as_ref().is_some_and(same)
     }
 
-    /// Nothing is under way any more.
+    /// Clears the pending proposal.
     pub(super) fn settle(&mut self) {
         self.proposed = None;
     }
 
-    /// What a refusal makes of the proposal. Only two codes say that it was not and will not be done; after the others
-    /// who might have joined goes on counting until the controller's word comes.
+    /// Handles an AlterPartition error. Only two codes guarantee that the change was not and will not be applied. After
+    /// any other, the proposed members keep counting until the next metadata update.
     pub(super) fn refused(&mut self, code: ErrorCode) -> Altered {
         match code {
             ErrorCode::OperationNotAttempted | ErrorCode::IneligibleReplica => {

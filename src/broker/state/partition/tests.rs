@@ -1,4 +1,4 @@
-//! The rules of leading, by example and by chance.
+//! Scenario and property tests for partition leadership.
 
 mod properties;
 
@@ -22,7 +22,7 @@ const fn ends(end: i64) -> LogEnds {
     LogEnds { end: Offset(end), counted: Offset(end) }
 }
 
-/// Broker 1 leads brokers 2 and 3 in term 4, from offset `log_end` on.
+/// Returns broker 1 leading brokers 2 and 3 in leader epoch 4, which starts at `log_end`.
 fn led_from(isr: &[i32], log_end: i64) -> PartitionState {
     let assignment = Assignment {
         leader: BrokerId(1),
@@ -50,7 +50,7 @@ fn fetch(follower: i32, offset: i64) -> FollowerFetch {
     }
 }
 
-/// A fetch of an active broker, under `min.insync.replicas` of 1.
+/// Sends a fetch from an active broker, with `min.insync.replicas` of 1.
 fn fetched(state: &mut PartitionState, follower: i32, offset: i64, log_end: i64, after_ms: i64) -> Fetched {
     state.follower_fetched(&fetch(follower, offset), ACTIVE, ends(log_end), rules(1), NOW + after_ms).unwrap()
 }
@@ -66,15 +66,15 @@ fn isr(state: &PartitionState) -> Vec<i32> {
 #[test]
 fn the_high_watermark_is_the_slowest_in_sync_replica() {
     let mut state = led(&[1, 2]);
-    assert!(!state.advance(Offset(10), rules(1), NOW), "the follower has shown nothing yet");
+    assert!(!state.advance(Offset(10), rules(1), NOW), "the follower has not fetched yet");
     assert!(fetched(&mut state, 2, 6, 10, 0).advanced);
     assert_eq!(state.high_watermark(), Offset(6));
-    assert!(!fetched(&mut state, 2, 5, 10, 0).advanced, "it never goes back");
+    assert!(!fetched(&mut state, 2, 5, 10, 0).advanced, "the high watermark never decreases");
     assert_eq!(state.high_watermark(), Offset(6));
 }
 
 #[test]
-fn what_is_not_durable_at_the_leader_does_not_count() {
+fn unsynced_leader_appends_do_not_count() {
     let mut state = led(&[1, 2]);
     let log = LogEnds { end: Offset(10), counted: Offset(4) };
     assert!(state.follower_fetched(&fetch(2, 10), ACTIVE, log, rules(1), NOW).unwrap().advanced);
@@ -89,11 +89,15 @@ fn too_few_in_sync_replicas_stop_acks_all_and_the_high_watermark() {
     assert_eq!(state.judge_committed(2), Err(ErrorCode::NotEnoughReplicasAfterAppend));
     assert!(!state.advance(Offset(3), rules(2), NOW));
     assert!(state.advance(Offset(3), rules(1), NOW));
-    assert_eq!(state.judge_append(Acks::All, 9), Err(ErrorCode::NotEnoughReplicas), "of three replicas, three");
+    assert_eq!(
+        state.judge_append(Acks::All, 9),
+        Err(ErrorCode::NotEnoughReplicas),
+        "the minimum is capped at three replicas"
+    );
 }
 
 #[test]
-fn a_client_in_another_term_is_told_which_side_is_behind() {
+fn reports_fenced_or_unknown_leader_epoch() {
     let state = led(&[1]);
     assert_eq!(state.check_leader(LeaderEpoch(3)), Err(ErrorCode::FencedLeaderEpoch));
     assert_eq!(state.check_leader(LeaderEpoch(5)), Err(ErrorCode::UnknownLeaderEpoch));
@@ -109,33 +113,37 @@ fn an_older_assignment_changes_nothing() {
 }
 
 #[test]
-fn a_follower_that_has_everything_committed_joins_and_counts_at_once() {
+fn caught_up_follower_joins_and_counts_immediately() {
     let mut state = led(&[1]);
     assert!(state.advance(Offset(10), rules(1), NOW));
     assert_eq!(fetched(&mut state, 2, 9, 10, 0).proposal, None, "it lacks a committed record");
     let proposal = fetched(&mut state, 2, 10, 10, 1).proposal.expect("it has all of them");
     assert_eq!((proposal.leader_epoch, proposal.partition_epoch), (LeaderEpoch(4), 7));
     assert_eq!(proposal.isr.to_vec(), [(BrokerId(1), -1), (BrokerId(2), 9)]);
-    assert!(!state.advance(Offset(12), rules(1), NOW + 2), "it is about to join, so it must have what comes");
-    assert_eq!(state.judge_committed(2), Ok(()), "it counts among those in sync");
-    assert_eq!(state.judge_append(Acks::All, 2), Err(ErrorCode::NotEnoughReplicas), "but not before it is");
+    assert!(!state.advance(Offset(12), rules(1), NOW + 2), "a joining follower holds back the high watermark");
+    assert_eq!(state.judge_committed(2), Ok(()), "a joining follower counts after the append");
+    assert_eq!(
+        state.judge_append(Acks::All, 2),
+        Err(ErrorCode::NotEnoughReplicas),
+        "a joining follower does not count before the append"
+    );
     assert_eq!(fetched(&mut state, 3, 12, 12, 2).proposal, None, "one change at a time");
     assert_eq!(state.altered(&proposal, &accepted(8, &[1, 2])), Altered::Committed);
     assert_eq!((isr(&state), state.assignment().partition_epoch), (vec![1, 2], 8));
-    let next = fetched(&mut state, 3, 12, 12, 3).proposal.expect("the way is free");
+    let next = fetched(&mut state, 3, 12, 12, 3).proposal.expect("no proposal is pending");
     assert_eq!(next.partition_epoch, 8);
 }
 
 #[test]
-fn a_follower_joins_only_with_all_that_stood_there_when_the_term_began() {
+fn follower_must_reach_the_epoch_start_offset() {
     let mut state = led_from(&[1], 10);
-    assert_eq!(state.high_watermark(), Offset(0), "nobody knows yet what is committed");
+    assert_eq!(state.high_watermark(), Offset(0), "the committed offset is not known yet");
     assert_eq!(fetched(&mut state, 2, 9, 10, 0).proposal, None);
     assert!(fetched(&mut state, 2, 10, 10, 0).proposal.is_some());
 }
 
 #[test]
-fn brokers_that_are_fenced_leaving_or_of_another_life_do_not_join() {
+fn ineligible_brokers_do_not_join_the_isr() {
     let standings = [
         ReplicaEligibility { epoch: Some(9), active: false },
         ReplicaEligibility { epoch: Some(8), active: true },
@@ -152,7 +160,7 @@ fn brokers_that_are_fenced_leaving_or_of_another_life_do_not_join() {
 }
 
 #[test]
-fn a_fetch_of_an_earlier_life_and_one_of_a_stranger_are_refused_and_leave_no_trace() {
+fn rejects_fetch_with_stale_broker_epoch_or_from_non_replica() {
     let mut state = led(&[1, 2]);
     let reborn = ReplicaEligibility { epoch: Some(10), active: true };
     let refused = |state: &mut PartitionState, fetch: FollowerFetch, standing| {
@@ -166,13 +174,13 @@ fn a_fetch_of_an_earlier_life_and_one_of_a_stranger_are_refused_and_leave_no_tra
 }
 
 #[test]
-fn who_does_not_catch_up_for_too_long_is_proposed_to_leave_and_counts_until_it_has() {
+fn lagging_follower_counts_until_the_shrink_commits() {
     let mut state = led(&[1, 2, 3]);
     fetched(&mut state, 2, 10, 10, 0);
     fetched(&mut state, 3, 4, 10, 0);
     assert_eq!(state.shrink(Offset(10), rules(1), NOW + LAG), None, "not yet");
     let proposal = state.shrink(Offset(10), rules(1), NOW + LAG + 1).expect("broker 3 lags");
-    assert_eq!(proposal.isr.iter().map(|(id, _)| id.get()).collect::<Vec<_>>(), [1, 2], "2 stands at the end");
+    assert_eq!(proposal.isr.iter().map(|(id, _)| id.get()).collect::<Vec<_>>(), [1, 2], "broker 2 is at the log end");
     assert_eq!(state.shrink(Offset(10), rules(1), NOW + 2 * LAG), None, "one change at a time");
     assert!(!state.advance(Offset(10), rules(1), NOW + LAG + 1));
     assert_eq!(state.high_watermark(), Offset(4));
@@ -182,41 +190,44 @@ fn who_does_not_catch_up_for_too_long_is_proposed_to_leave_and_counts_until_it_h
 }
 
 #[test]
-fn a_follower_of_a_busy_leader_is_in_sync_though_it_never_sees_the_end() {
+fn follower_of_a_busy_leader_stays_in_sync() {
     let mut state = led(&[1, 2]);
     for round in 0..100 {
-        // Each fetch asks for what was the end at the one before.
+        // Each fetch starts at the log end offset of the previous fetch.
         fetched(&mut state, 2, 10 * round, 10 * (round + 1), 1000 * round);
     }
     assert_eq!(state.shrink(Offset(2000), rules(1), NOW + (98_000 + LAG)), None);
-    assert!(state.shrink(Offset(2000), rules(1), NOW + (99_000 + LAG + 1)).is_some(), "it has stopped since");
+    assert!(
+        state.shrink(Offset(2000), rules(1), NOW + (99_000 + LAG + 1)).is_some(),
+        "the follower has stopped fetching"
+    );
 }
 
 #[test]
-fn a_caught_up_follower_out_of_sync_is_waited_for_until_its_broker_is_fenced() {
+fn caught_up_follower_outside_isr_counts_until_fenced() {
     let mut state = led(&[1]);
     let low = rules(1);
     let proposal = fetched(&mut state, 2, 0, 0, 0).proposal.unwrap();
     assert_eq!(state.altered(&proposal, &AlterOutcome::Refused(ErrorCode::IneligibleReplica)), Altered::Withdrawn);
-    assert!(!state.advance(Offset(5), low, NOW + 1), "it is no more than a moment behind");
+    assert!(!state.advance(Offset(5), low, NOW + 1), "the follower was caught up recently");
     assert!(state.broker_changed(BrokerId(2), ReplicaEligibility { epoch: Some(9), active: false }));
     assert!(state.advance(Offset(5), low, NOW + 2));
-    assert!(!state.broker_changed(BrokerId(7), ACTIVE), "a stranger");
+    assert!(!state.broker_changed(BrokerId(7), ACTIVE), "not a replica");
 }
 
 #[test]
-fn whom_the_controller_takes_out_holds_nothing_back() {
+fn follower_removed_by_the_controller_does_not_count() {
     let mut state = led(&[1, 2, 3]);
     fetched(&mut state, 2, 10, 10, 0);
     fetched(&mut state, 3, 10, 10, 0);
     let fenced = Assignment { isr: ids(&[1, 2]), partition_epoch: 8, ..state.assignment().clone() };
     assert_eq!(state.assign(fenced, Offset(10), NOW + 1), Assigned::Updated);
     fetched(&mut state, 2, 20, 20, 2);
-    assert_eq!(state.high_watermark(), Offset(20), "broker 3 was caught up a moment ago, and is gone");
+    assert_eq!(state.high_watermark(), Offset(20), "broker 3 was caught up recently, but was removed");
 }
 
 #[test]
-fn refusals_decide_whether_the_leader_asks_again_waits_or_goes_back() {
+fn error_code_decides_between_retry_wait_and_withdraw() {
     let outcome = |code| {
         let mut state = led(&[1]);
         let proposal = fetched(&mut state, 2, 0, 0, 0).proposal.unwrap();
@@ -241,7 +252,7 @@ fn refusals_decide_whether_the_leader_asks_again_waits_or_goes_back() {
 }
 
 #[test]
-fn an_answer_to_an_earlier_proposal_is_late() {
+fn ignores_response_to_an_earlier_proposal() {
     let mut state = led(&[1]);
     let proposal = fetched(&mut state, 2, 0, 0, 0).proposal.unwrap();
     let newer = Assignment { partition_epoch: 8, isr: ids(&[1, 3]), ..state.assignment().clone() };
@@ -253,9 +264,9 @@ fn an_answer_to_an_earlier_proposal_is_late() {
     assert_eq!(state.altered(&again, &accepted(9, &[1, 3, 2])), Altered::Committed);
 }
 
-/// KAFKA-12686: the metadata may tell of a change after its answer did, while the next one is under way already.
+/// KAFKA-12686: the metadata update for a change can arrive after its response, while the next proposal is pending.
 #[test]
-fn metadata_that_says_what_the_answer_said_leaves_the_next_proposal_under_way() {
+fn late_metadata_keeps_the_next_proposal_pending() {
     let mut state = led(&[1]);
     let first = fetched(&mut state, 2, 0, 0, 0).proposal.unwrap();
     assert_eq!(state.altered(&first, &accepted(8, &[1, 2])), Altered::Committed);
@@ -268,7 +279,7 @@ fn metadata_that_says_what_the_answer_said_leaves_the_next_proposal_under_way() 
 }
 
 #[test]
-fn a_leader_elected_again_keeps_what_its_followers_showed_and_gives_them_time() {
+fn reelected_leader_keeps_follower_offsets_and_resets_lag() {
     let mut state = led(&[1, 2]);
     fetched(&mut state, 2, 5, 5, 0);
     let again = Assignment { leader_epoch: LeaderEpoch(5), partition_epoch: 8, ..state.assignment().clone() };
@@ -279,7 +290,7 @@ fn a_leader_elected_again_keeps_what_its_followers_showed_and_gives_them_time() 
 }
 
 #[test]
-fn a_new_leader_waits_to_hear_of_every_in_sync_follower() {
+fn new_leader_waits_for_a_fetch_from_every_isr_member() {
     let mut state = led(&[2, 1]);
     let follows = Assignment {
         leader: BrokerId(2),
@@ -293,12 +304,12 @@ fn a_new_leader_waits_to_hear_of_every_in_sync_follower() {
     assert_eq!(state.judge_append(Acks::Leader, 1), Err(ErrorCode::NotLeaderOrFollower));
     let leads = Assignment { leader: BrokerId(1), leader_epoch: LeaderEpoch(6), partition_epoch: 9, ..follows };
     assert_eq!(state.assign(leads, Offset(7), NOW), Assigned::Leads);
-    assert!(!state.advance(Offset(7), rules(1), NOW), "what broker 2 showed to an earlier leader says nothing");
+    assert!(!state.advance(Offset(7), rules(1), NOW), "offsets from an earlier leadership do not count");
     assert!(fetched(&mut state, 2, 7, 7, 0).advanced);
 }
 
 #[test]
-fn a_partition_without_followers_commits_what_it_appends_and_gets_followers_later() {
+fn single_replica_commits_immediately_and_can_gain_followers() {
     let mut state = led(&[1]);
     let alone = Assignment { replicas: ids(&[1]), partition_epoch: 8, ..state.assignment().clone() };
     state.assign(alone.clone(), Offset(0), NOW);
@@ -315,7 +326,7 @@ fn fetched_err(state: &mut PartitionState, follower: i32) -> ErrorCode {
 }
 
 #[test]
-fn a_followers_high_watermark_is_its_leaders_as_far_as_its_log_reaches() {
+fn follower_high_watermark_is_capped_at_its_log_end() {
     let mut state = led(&[1, 2]);
     let follows = Assignment {
         leader: BrokerId(2),
@@ -326,9 +337,9 @@ fn a_followers_high_watermark_is_its_leaders_as_far_as_its_log_reaches() {
     state.assign(follows, Offset(10), NOW);
     assert!(state.follow(Offset(8), Offset(6)));
     assert_eq!(state.high_watermark(), Offset(6));
-    assert!(!state.follow(Offset(3), Offset(6)), "what was committed stays so");
+    assert!(!state.follow(Offset(3), Offset(6)), "the high watermark never decreases");
     state.clamp(Offset(0), Offset(4));
-    assert_eq!(state.high_watermark(), Offset(4), "a log that was cut has no more");
+    assert_eq!(state.high_watermark(), Offset(4), "truncation lowers the high watermark");
 }
 
 #[test]
@@ -341,9 +352,9 @@ fn consumers_may_be_sent_to_in_sync_followers_that_have_the_offset() {
 }
 
 #[test]
-fn the_low_watermark_is_the_smallest_start_of_all_that_count() {
+fn low_watermark_is_the_lowest_log_start_offset() {
     let mut state = led(&[1, 2]);
-    assert_eq!(state.low_watermark(Offset(5)), Offset::NONE, "broker 2 has not told its start");
+    assert_eq!(state.low_watermark(Offset(5)), Offset::NONE, "broker 2 has not reported its log start offset");
     let at_start = FollowerFetch { log_start: Offset(3), ..fetch(2, 8) };
     state.follower_fetched(&at_start, ACTIVE, ends(8), rules(1), NOW).unwrap();
     assert_eq!(state.low_watermark(Offset(5)), Offset(3));

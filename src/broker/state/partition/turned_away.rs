@@ -1,20 +1,22 @@
-//! Batches of idempotent producers that were turned away for now, as the partition had another leader, too few replicas or
-//! no room. What their producers have sent behind them is out of order until they are back, and is turned away with them: a
-//! client that is told of a gap may begin a new epoch, and writes a second time what it has no answer for.
+//! Batches of idempotent producers that were rejected with a retriable error: not the leader, not enough replicas or no
+//! free space.
+//!
+//! Until such a batch is retried, the producer's later batches are out of order, so they get the same error. A client
+//! that gets a sequence error instead may bump its epoch and write duplicates of its unacknowledged batches.
 
 use std::collections::HashMap;
 
 use logbus_model::{ErrorCode, ProducerId, Sequence, TimestampMs};
 
-/// Producers that are remembered at most: a partition that turns away more begins anew, and tells some of a gap.
+/// Maximum number of producers tracked. Beyond it the state is cleared, and some producers get a sequence error.
 const MOST: usize = 4_096;
-/// A producer sends again within a second. One that has not by then has given its batch up, and the gap is one.
+/// A producer retries within a second. After this time it has abandoned the batch, and the sequence gap is real.
 const LASTS_MS: i64 = 10_000;
-/// Batches of one producer that are remembered at most: it has five under way.
+/// Maximum number of batches tracked per producer, which has up to five in flight.
 const MOST_BATCHES: usize = 16;
 
-/// The batches of each producer that were turned away, and why. Any of them may be the one that is missing: the first may stand in
-/// the log already, from an earlier leader whose answer did not come.
+/// Each producer's rejected batches and their errors. Any of them may be the missing one, because an earlier leader may
+/// have written the first without the response arriving.
 #[derive(Debug, Default)]
 pub struct TurnedAway(HashMap<ProducerId, Vec<Gone>>);
 
@@ -22,12 +24,12 @@ pub struct TurnedAway(HashMap<ProducerId, Vec<Gone>>);
 struct Gone {
     first: Sequence,
     why: ErrorCode,
-    /// When it was turned away for the last time.
+    /// Time of the last rejection.
     at: TimestampMs,
 }
 
 impl TurnedAway {
-    /// A batch that begins with this sequence was turned away.
+    /// Records that the batch with this first sequence was rejected.
     pub fn note(&mut self, producer: ProducerId, sequence: Sequence, why: ErrorCode, now: TimestampMs) {
         if self.0.len() >= MOST {
             self.0.clear();
@@ -39,8 +41,8 @@ impl TurnedAway {
         }
     }
 
-    /// Why the batch that begins with `got` is out of order, if the one that is missing before it was turned away. Then this one
-    /// is turned away, too.
+    /// Returns the error for an out-of-order batch that starts at `got`, if the missing batch before it was rejected.
+    /// This batch is then recorded as rejected too.
     pub fn explains(
         &mut self,
         producer: ProducerId,
@@ -50,18 +52,18 @@ impl TurnedAway {
     ) -> Option<ErrorCode> {
         let mut awaited = self.0.get(&producer)?.iter().filter(|gone| now - gone.at <= LASTS_MS);
         let why = awaited.find(|gone| missing.is_none_or(|missing| missing == gone.first))?.why;
-        // Where any batch explains it, it would go on to explain itself for good.
+        // If any rejected batch matches, recording this one would make it match itself forever.
         if missing.is_some() {
             self.note(producer, got, why, now);
         }
         Some(why)
     }
 
-    /// The producer's batch that begins with this sequence was taken: only those behind it are still awaited, and none after a
+    /// Records that the batch with this first sequence was appended. Only later batches stay tracked, and none after a
     /// marker, which has no sequence.
     #[inline]
     pub fn back(&mut self, producer: ProducerId, taken: Sequence) {
-        // Asked for every batch: without a hash where nobody was turned away.
+        // This runs for every batch, so skip hashing if nothing was rejected.
         if !self.0.is_empty()
             && let Some(known) = self.0.get_mut(&producer)
         {
@@ -73,7 +75,7 @@ impl TurnedAway {
     }
 }
 
-/// Whether `one` comes after `other`; sequences begin anew after `i32::MAX`.
+/// Returns whether `one` comes after `other`. Sequences wrap around after `i32::MAX`.
 fn is_behind(one: Sequence, other: Sequence) -> bool {
     (1..i32::MAX / 2).contains(&(one.get().wrapping_sub(other.get()) & i32::MAX))
 }
@@ -83,7 +85,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn batches_stay_awaited_where_sequences_begin_anew() {
+    fn handles_sequence_wraparound() {
         let mut gone = TurnedAway::default();
         let (producer, why, now) = (ProducerId(7), ErrorCode::NotLeaderOrFollower, TimestampMs(0));
         gone.note(producer, Sequence(i32::MAX), why, now);
@@ -95,7 +97,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_out_of_order_is_told_why_the_batch_before_it_was_turned_away() {
+    fn out_of_order_batch_gets_the_missing_batchs_error() {
         let mut gone = TurnedAway::default();
         let (producer, now) = (ProducerId(7), TimestampMs(0));
         gone.note(producer, Sequence(4), ErrorCode::NotEnoughReplicas, now);
@@ -110,7 +112,7 @@ mod tests {
         assert_eq!(
             gone.explains(producer, Some(Sequence(4)), Sequence(6), now + LASTS_MS + 1),
             None,
-            "it was given up"
+            "the rejected batch has expired"
         );
         gone.back(producer, Sequence(4));
         assert_eq!(gone.explains(producer, Some(Sequence(4)), Sequence(6), now), None);

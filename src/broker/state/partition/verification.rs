@@ -1,21 +1,21 @@
-//! Transactions whose coordinator is asked before their first batch is taken (KIP-890): one that comes after the end would
-//! open a transaction that nobody ends.
+//! Transaction verification (KIP-890). The coordinator is consulted before a transaction's first batch is appended,
+//! because a batch that arrives after the marker would open a hanging transaction.
 
 use std::collections::HashMap;
 
 use logbus_model::{ProducerId, TimestampMs};
 
-/// Entries from which on those are looked for that nobody will use.
+/// Number of entries at which expired ones are swept.
 const MANY: usize = 1024;
-/// A coordinator has answered by then, or never will.
+/// Time after which the coordinator has either responded or never will.
 const LASTS_MS: i64 = 600_000;
 
-/// What whoever asks a coordinator holds until the batch comes. It is worth nothing once a marker of the producer was
-/// written, or a batch opened the transaction.
+/// A token held from the start of verification until the append. A marker for the producer, or a batch that opens the
+/// transaction, invalidates it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Ticket(u64);
 
-/// The tickets of a partition.
+/// The verification guards of a partition.
 #[derive(Debug, Default)]
 pub struct Verifications {
     open: HashMap<ProducerId, (Ticket, TimestampMs)>,
@@ -24,7 +24,7 @@ pub struct Verifications {
 }
 
 impl Verifications {
-    /// The ticket of a producer whose coordinator is about to be asked.
+    /// Starts verification for a producer and returns its guard.
     pub fn begin(&mut self, producer: ProducerId, now: TimestampMs) -> Ticket {
         if self.open.len() >= self.sweep_at.max(MANY) {
             self.open.retain(|_, (_, since)| now - *since < LASTS_MS);
@@ -36,14 +36,14 @@ impl Verifications {
         ticket
     }
 
-    /// Whether a first batch may be taken.
+    /// Returns whether the guard allows appending the transaction's first batch.
     pub fn admits(&self, producer: ProducerId, ticket: Option<Ticket>) -> bool {
         ticket.is_some() && self.open.get(&producer).map(|(open, _)| *open) == ticket
     }
 
-    /// The transaction was opened, or ended.
+    /// Invalidates the producer's guard, because its transaction was opened or ended.
     pub fn end(&mut self, producer: ProducerId) {
-        // Asked for every batch: without a hash where no transaction begins.
+        // This runs for every batch, so skip hashing if no verification is in progress.
         if !self.open.is_empty() {
             self.open.remove(&producer);
         }
@@ -57,11 +57,11 @@ mod tests {
     const NOW: TimestampMs = TimestampMs(1_000);
 
     #[test]
-    fn a_ticket_is_worth_nothing_once_its_transaction_ended() {
+    fn guard_is_invalid_after_the_transaction_ends() {
         let mut partition = Verifications::default();
         let (one, other) = (ProducerId(1), ProducerId(2));
         let ticket = partition.begin(one, NOW);
-        assert_eq!(partition.begin(one, NOW), ticket, "whoever asks at the same time asks for the same");
+        assert_eq!(partition.begin(one, NOW), ticket, "concurrent verifications share a guard");
         assert!(partition.admits(one, Some(ticket)) && !partition.admits(one, None));
         assert!(!partition.admits(other, Some(ticket)));
         partition.end(one);
@@ -71,7 +71,7 @@ mod tests {
     }
 
     #[test]
-    fn tickets_that_nobody_used_are_forgotten() {
+    fn unused_guards_expire() {
         let mut partition = Verifications::default();
         for id in 0..5_000 {
             partition.begin(ProducerId(id), NOW + id * LASTS_MS);

@@ -1,5 +1,5 @@
-//! What users and clients that a quota holds have used of it. Who changes his name at every request does not fill memory:
-//! those who used the least are forgotten first, and everybody is who was quiet for long.
+//! Quota usage per user and client ID. Memory stays bounded even if a client changes its ID on every request: idle
+//! accounts expire, and those with the lowest usage are evicted first.
 
 use std::collections::HashMap;
 
@@ -7,39 +7,39 @@ use super::limits::Holder;
 use super::window::{Span, Window};
 use logbus_model::TimestampMs;
 
-/// How long somebody is remembered for metrics after his last request: longer than they are usually read apart.
+/// Time that an account is kept for metrics after its last request. It is longer than a typical scrape interval.
 const KEEP_MS: i64 = 5 * 60_000;
-/// The time over which pauses are averaged, as Kafka does where nothing else is said.
+/// Samples and seconds per sample for the average throttle time, as in Kafka's default metric config.
 const AVERAGE: (i32, i32) = (2, 30);
 
-/// What one holder of a quota used.
+/// Usage of one quota key.
 #[derive(Debug)]
 struct Account {
     user: Box<str>,
     client_id: Box<str>,
     limit: f64,
     used: Window,
-    /// Pauses that were asked for: their milliseconds, and how many they were.
+    /// Throttling applied: total milliseconds and count.
     pauses: [Window; 2],
     last: TimestampMs,
 }
 
-/// What an account says in metrics.
+/// Metrics of one account.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Reading {
-    /// Whose it is; empty where users share it.
+    /// User, or empty if all users share the quota.
     pub user: Box<str>,
-    /// Whose it is; empty where a user's clients share it.
+    /// Client ID, or empty if all of the user's clients share the quota.
     pub client_id: Box<str>,
-    /// What he may use in a second.
+    /// Quota per second.
     pub limit: f64,
-    /// What he uses in a second.
+    /// Usage per second.
     pub rate: f64,
-    /// The mean of the pauses that he was asked for lately, in milliseconds.
+    /// Average recent throttle time, in milliseconds.
     pub pause_ms: f64,
 }
 
-/// Accounts by a number for their holder, which the caller makes of the names: two that have the same would share one.
+/// Accounts, keyed by a hash of the quota key that the caller computes. Keys with the same hash share an account.
 #[derive(Debug)]
 pub struct Accounts {
     span: Span,
@@ -48,7 +48,7 @@ pub struct Accounts {
 }
 
 impl Accounts {
-    /// Room for `most` of them.
+    /// Creates an empty set that holds up to `capacity` accounts.
     pub fn new(span: Span, most: usize) -> Accounts {
         Accounts { span, most, accounts: HashMap::new() }
     }
@@ -69,7 +69,7 @@ impl Accounts {
         account
     }
 
-    /// Notes use, and gives the pause in milliseconds that it asks for.
+    /// Records usage and returns the throttle time in milliseconds.
     pub fn charge(&mut self, number: u64, holder: Holder<'_>, limit: f64, used: f64, now: TimestampMs) -> i64 {
         let span = self.span;
         let account = self.open(number, holder, limit, now);
@@ -77,24 +77,24 @@ impl Accounts {
         account.used.delay_ms(span, limit, now)
     }
 
-    /// Whether somebody used nothing of late.
+    /// Returns whether an account has no usage in the current window.
     pub fn is_idle(&self, number: u64, now: TimestampMs) -> bool {
         self.accounts.get(&number).is_none_or(|account| account.used.is_idle(self.span, now))
     }
 
-    /// The pause in milliseconds that earlier use asks for.
+    /// Returns the throttle time in milliseconds for the usage recorded so far.
     pub fn owed(&mut self, number: u64, limit: f64, now: TimestampMs) -> i64 {
         self.accounts.get_mut(&number).map_or(0, |account| account.used.delay_ms(self.span, limit, now))
     }
 
-    /// Takes back use that was noted, but did not happen.
+    /// Reverts usage that was recorded but did not happen.
     pub fn take_back(&mut self, number: u64, used: f64, now: TimestampMs) {
         if let Some(account) = self.accounts.get_mut(&number) {
             account.used.add(self.span, -used, now);
         }
     }
 
-    /// Notes a pause that somebody was asked for.
+    /// Records a throttle time for metrics.
     pub fn paused(&mut self, number: u64, holder: Holder<'_>, limit: f64, ms: i64, now: TimestampMs) {
         let [total, count] = &mut self.open(number, holder, limit, now).pauses;
         let span = Span::new(AVERAGE.0, AVERAGE.1);
@@ -102,7 +102,7 @@ impl Accounts {
         count.add(span, 1.0, now);
     }
 
-    /// All accounts, without those that were not used for long.
+    /// Drops expired accounts and returns the metrics of the rest.
     pub fn read(&mut self, now: TimestampMs) -> Vec<Reading> {
         self.accounts.retain(|_, account| now - account.last < KEEP_MS);
         let span = self.span;
@@ -121,7 +121,7 @@ impl Accounts {
         self.accounts.values_mut().map(read).collect()
     }
 
-    /// Forgets who holds nothing back any more, and if that is not enough, the half that uses the least of its limits.
+    /// Evicts idle accounts. If that is not enough, evicts the half with the lowest usage relative to their quotas.
     fn make_room(&mut self, now: TimestampMs) {
         let span = self.span;
         self.accounts.retain(|_, account| now - account.last < span.ms());
@@ -149,7 +149,7 @@ mod tests {
     }
 
     #[test]
-    fn an_account_tells_rate_limit_and_mean_pause() {
+    fn reports_rate_limit_and_average_throttle_time() {
         let (mut accounts, start) = (accounts(10), TimestampMs(0));
         assert_eq!(accounts.charge(1, ALICE, 100.0, 1_000.0, start), 0);
         assert_eq!(accounts.charge(1, ALICE, 100.0, 500.0, start), 5_000);
@@ -160,12 +160,12 @@ mod tests {
         assert_eq!(read, [Reading { user, client_id, limit: 100.0, rate: 150.0, pause_ms: 3_000.0 }]);
         accounts.take_back(1, 500.0, start);
         assert_eq!(accounts.owed(1, 100.0, start), 0);
-        assert_eq!(accounts.owed(1, 50.0, start), 10_000, "a lower limit holds at once");
-        assert!(accounts.read(start + KEEP_MS).is_empty(), "idle ones go away");
+        assert_eq!(accounts.owed(1, 50.0, start), 10_000, "a lower quota applies immediately");
+        assert!(accounts.read(start + KEEP_MS).is_empty(), "idle accounts expire");
     }
 
     #[test]
-    fn who_changes_his_name_at_every_request_does_not_fill_memory_nor_set_others_free() {
+    fn changing_client_ids_neither_fill_memory_nor_reset_other_accounts() {
         let (mut accounts, now) = (accounts(100), TimestampMs(0));
         accounts.charge(0, ALICE, 100.0, 5_000.0, now);
         for number in 1..100_000 {

@@ -1,9 +1,10 @@
-//! A bucket of tokens, for what comes in bursts (`TokenBucket` of Kafka): it fills evenly, and holds what a whole span brings.
+//! Token bucket for bursty usage (Kafka's `TokenBucket`). It refills at a constant rate, and holds one full quota
+//! window.
 
 use super::window::Span;
 use logbus_model::TimestampMs;
 
-/// Tokens that are left, and since when.
+/// Token balance and the time of the last refill.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Bucket {
     tokens: f64,
@@ -11,30 +12,30 @@ pub(super) struct Bucket {
 }
 
 impl Bucket {
-    /// A full one.
+    /// Creates a full bucket.
     pub(super) fn full(span: Span, rate: f64, now: TimestampMs) -> Bucket {
         Bucket { tokens: size(span, rate), at: now }
     }
 
-    /// Puts in what came since the last look.
+    /// Adds the tokens accrued since the last refill.
     fn fill(&mut self, span: Span, rate: f64, now: TimestampMs) {
         let passed = (now - self.at).max(0) as f64 / 1e3;
         (self.tokens, self.at) = ((self.tokens + rate * passed).min(size(span, rate)), now);
     }
 
-    /// Takes tokens out, more than there are if need be.
+    /// Takes tokens. The balance may become negative.
     pub(super) fn take(&mut self, span: Span, rate: f64, count: f64, now: TimestampMs) {
         self.fill(span, rate, now);
         self.tokens -= count;
     }
 
-    /// How many milliseconds it takes until none is owed.
+    /// Returns the milliseconds until the balance is back at zero.
     pub(super) fn delay_ms(&mut self, span: Span, rate: f64, now: TimestampMs) -> i64 {
         self.fill(span, rate, now);
         if self.tokens < 0.0 { (-self.tokens / rate * 1e3).round() as i64 } else { 0 }
     }
 
-    /// Whether it says no more than a new one would.
+    /// Returns whether the bucket is equivalent to a new one.
     pub(super) fn is_full(&self, span: Span, now: TimestampMs) -> bool {
         self.tokens >= 0.0 && now - self.at >= span.ms()
     }
@@ -49,7 +50,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_burst_may_overdraw_it_and_is_waited_for_no_longer_than_it_takes_to_fill() {
+    fn overdraft_delays_until_the_bucket_refills() {
         let (span, start) = (Span::new(11, 1), TimestampMs(5_000));
         let mut bucket = Bucket::full(span, 5.0, start);
         bucket.take(span, 5.0, 55.0, start);

@@ -1,11 +1,11 @@
-//! Which quota holds a user and a client id: the one that says the most about them (`ClientQuotaManager`).
+//! Finds the most specific quota for a user and client ID (`ClientQuotaManager`).
 
 use std::collections::{BTreeMap, HashMap};
 
 use super::Resource;
 use crate::metadata::QuotaEntity;
 
-/// Whose use counts together. An empty name does not tell anybody apart.
+/// The user and client ID whose usage is counted together. An empty name means that all values share the quota.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct Holder<'a> {
     /// The user.
@@ -14,7 +14,7 @@ pub struct Holder<'a> {
     pub client_id: &'a str,
 }
 
-/// Limits by name, and the one for all other names.
+/// Quotas by name, and the default for all other names.
 #[derive(Clone, Debug, Default, PartialEq)]
 struct ByName {
     named: HashMap<Box<str>, f64>,
@@ -34,7 +34,7 @@ impl ByName {
     }
 }
 
-/// What holds for a user, or for all users without a quota of their own.
+/// The quotas of one user, or of the default user.
 #[derive(Clone, Debug, Default, PartialEq)]
 struct OfUser {
     own: Option<f64>,
@@ -50,7 +50,7 @@ pub struct Limits {
 }
 
 impl Limits {
-    /// Sorts out those of a resource.
+    /// Indexes the quotas for one resource.
     pub fn new<'a>(
         resource: Resource,
         quotas: impl Iterator<Item = (&'a QuotaEntity, &'a BTreeMap<String, f64>)>,
@@ -78,13 +78,13 @@ impl Limits {
         limits
     }
 
-    /// Whether nobody is held.
+    /// Returns whether there are no quotas.
     pub fn is_empty(&self) -> bool {
         *self == Limits::default()
     }
 
-    /// The limit that holds somebody, and with whom he shares it; `None` for who may use what he likes. Who has no client id
-    /// is held by quotas of users alone.
+    /// Returns the quota for a client and the key that shares it, or `None` if the client is unlimited. Only user
+    /// quotas apply to an empty client ID.
     pub fn of<'a>(&self, user: &'a str, client_id: &'a str) -> Option<(Holder<'a>, f64)> {
         let of_client = |clients: &ByName| clients.of(client_id).filter(|_| !client_id.is_empty());
         for of_user in [self.users.get(user), Some(&self.other_users)].into_iter().flatten() {
@@ -110,7 +110,7 @@ mod tests {
         parts
     }
 
-    /// All eight levels, the strongest first, and who shares the limit of each.
+    /// Returns the eight quota levels in order of precedence, each with its quota key.
     fn levels() -> [(QuotaEntity, Holder<'static>); 8] {
         let (user, client, both) = (
             Holder { user: "alice", client_id: "" },
@@ -137,7 +137,7 @@ mod tests {
     }
 
     #[test]
-    fn of_eight_levels_the_one_that_says_the_most_holds() {
+    fn most_specific_of_eight_levels_applies() {
         let levels = levels();
         let all: Vec<(usize, &QuotaEntity)> = levels.iter().enumerate().map(|(i, (entity, _))| (i, entity)).collect();
         for strongest in 0..all.len() {
@@ -155,7 +155,7 @@ mod tests {
     }
 
     #[test]
-    fn quotas_of_others_and_of_other_resources_hold_nobody() {
+    fn ignores_quotas_of_other_entities_and_resources() {
         let levels = levels();
         let named: Vec<(usize, &QuotaEntity)> = [0, 2, 3, 6].map(|i| (i, &levels[i].0)).to_vec();
         assert_eq!(limits(&named).of("bob", "other"), None);
@@ -166,7 +166,7 @@ mod tests {
     }
 
     #[test]
-    fn without_a_client_id_only_quotas_of_users_hold() {
+    fn only_user_quotas_apply_without_a_client_id() {
         let levels = levels();
         let all: Vec<(usize, &QuotaEntity)> = levels.iter().enumerate().map(|(i, (entity, _))| (i, entity)).collect();
         assert_eq!(limits(&all).of("alice", ""), Some((levels[2].1, 2.0)));

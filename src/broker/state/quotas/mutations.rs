@@ -1,5 +1,5 @@
-//! The quota of partitions that are created and deleted (KIP-599): the active controller keeps it, and takes out of a decision
-//! what a client may not have done now.
+//! Controller mutation quota (KIP-599), which limits the rate of partition creations and deletions. The active
+//! controller enforces it by removing throttled topics from a decision.
 
 use std::collections::HashMap;
 
@@ -15,46 +15,47 @@ use logbus_wire::messages::create_topics::{CreatableTopicResult, CreateTopicsRes
 use logbus_wire::messages::delete_topics::DeleteTopicsResponse;
 use logbus_wire::records::metadata::MetadataRecord;
 
-/// The resource type of a topic in a record of configuration.
+/// Resource type of a topic in a `ConfigRecord`.
 const TOPIC: i8 = 2;
-/// With so many buckets, those that say nothing are looked for.
+/// Number of buckets at which full ones are dropped.
 const MANY: usize = 1_000;
 
-/// Whom something is decided for.
+/// The client that sent a request.
 #[derive(Clone, Copy, Debug)]
 pub struct Asker<'a> {
     /// The user.
     pub user: &'a str,
     /// The client id.
     pub client_id: &'a str,
-    /// Whether the client knows THROTTLING_QUOTA_EXCEEDED. One that does not gets what it wants, and has to wait after it.
+    /// Whether the client supports THROTTLING_QUOTA_EXCEEDED. Other clients' requests succeed, and are throttled
+    /// afterwards.
     pub is_strict: bool,
 }
 
-/// What users and clients have left.
+/// Remaining mutation quota per user and client ID.
 #[derive(Debug)]
 pub struct MutationQuotas {
     span: Span,
-    /// Those of the image; made anew when it has others.
+    /// Quotas cached from the image, rebuilt when they change.
     limits: Option<Limits>,
     buckets: HashMap<(Box<str>, Box<str>), Bucket>,
 }
 
-/// One client's part, while a request of his is decided.
+/// One client's quota during a request.
 struct Allowance<'a> {
     bucket: Option<(&'a mut Bucket, f64)>,
     span: Span,
     is_strict: bool,
     now: TimestampMs,
-    /// The longest pause that was found due.
+    /// Highest throttle time so far.
     pause_ms: i64,
 }
 
 impl Allowance<'_> {
-    /// Takes so many partitions.
+    /// Charges for `partitions` mutations.
     ///
     /// # Errors
-    /// THROTTLING_QUOTA_EXCEEDED for a strict client that has taken too many before.
+    /// THROTTLING_QUOTA_EXCEEDED if a strict client has already exceeded its quota.
     fn take(&mut self, partitions: usize) -> Result<(), Refusal> {
         let (span, now) = (self.span, self.now);
         let Some((bucket, rate)) = &mut self.bucket else { return Ok(()) };
@@ -77,7 +78,7 @@ impl Allowance<'_> {
     }
 }
 
-/// Takes out what a decision would do to a topic.
+/// Removes a topic's records from a decision.
 fn spare(records: &mut Vec<MetadataRecord>, topic: Uuid, name: &str) {
     records.retain(|record| match record {
         MetadataRecord::TopicRecord(r) => r.topic_id != topic,
@@ -89,12 +90,12 @@ fn spare(records: &mut Vec<MetadataRecord>, topic: Uuid, name: &str) {
 }
 
 impl MutationQuotas {
-    /// Nobody has used anything.
+    /// Creates the quotas with no usage.
     pub fn new(span: Span) -> MutationQuotas {
         MutationQuotas { span, limits: None, buckets: HashMap::new() }
     }
 
-    /// The image has other quotas than before.
+    /// Invalidates the cached quotas after they changed in the image.
     pub fn changed(&mut self) {
         self.limits = None;
     }
@@ -113,7 +114,7 @@ impl MutationQuotas {
         Allowance { bucket, span, is_strict: asker.is_strict, now, pause_ms: 0 }
     }
 
-    /// Holds a CreateTopics to the quota.
+    /// Applies the quota to a CreateTopics decision.
     pub fn create_topics(
         &mut self,
         image: &MetadataImage,
@@ -137,7 +138,7 @@ impl MutationQuotas {
         Decision { records, answer }
     }
 
-    /// Holds a DeleteTopics to the quota.
+    /// Applies the quota to a DeleteTopics decision.
     pub fn delete_topics(
         &mut self,
         image: &MetadataImage,
@@ -157,7 +158,7 @@ impl MutationQuotas {
         Decision { records, answer }
     }
 
-    /// Holds a CreatePartitions to the quota.
+    /// Applies the quota to a CreatePartitions decision.
     pub fn create_partitions(
         &mut self,
         image: &MetadataImage,

@@ -1,5 +1,5 @@
-//! The proposals of this broker's leaders on their way to the controller: one request at a time, with all that wait
-//! (`AlterPartitionManager.scala`).
+//! Queue of this broker's ISR proposals. One AlterPartition request is in flight at a time, and carries all waiting
+//! proposals (`AlterPartitionManager.scala`).
 
 use std::collections::BTreeMap;
 
@@ -7,10 +7,10 @@ use super::ReplicaKey;
 use crate::partition::{AlterOutcome, IsrProposal};
 use logbus_model::TimestampMs;
 
-/// Pause before a request is sent again that the controller did not take as a whole.
+/// Backoff before retrying a failed request.
 const RETRY_MS: i64 = 50;
 
-/// Proposals that wait, and those that are under way.
+/// Waiting and in-flight ISR proposals.
 #[derive(Debug, Default)]
 pub struct AlterQueue {
     waiting: BTreeMap<ReplicaKey, IsrProposal>,
@@ -19,18 +19,19 @@ pub struct AlterQueue {
 }
 
 impl AlterQueue {
-    /// Adds a proposal. One of the same partition that waits still is of an earlier term or version: it makes place.
+    /// Adds a proposal. It replaces any waiting proposal for the partition, which has an older leader or partition
+    /// epoch.
     pub fn submit(&mut self, key: ReplicaKey, proposal: IsrProposal) {
         self.waiting.insert(key, proposal);
     }
 
-    /// Adds a proposal again that the controller did not decide on.
+    /// Requeues a proposal that the controller did not process.
     pub fn retry(&mut self, key: ReplicaKey, proposal: IsrProposal, now: TimestampMs) {
         self.waiting.entry(key).or_insert(proposal);
         self.pause_until = now + RETRY_MS;
     }
 
-    /// What the next request is to carry; nothing while one is under way, or before a pause is over.
+    /// Returns the proposals for the next request, or `None` while a request is in flight or during the backoff.
     pub fn next(&mut self, now: TimestampMs) -> Option<&BTreeMap<ReplicaKey, IsrProposal>> {
         if !self.in_flight.is_empty() || self.waiting.is_empty() || now < self.pause_until {
             return None;
@@ -39,12 +40,12 @@ impl AlterQueue {
         Some(&self.in_flight)
     }
 
-    /// When the next request may leave, if one is wanted and none is under way.
+    /// Returns when the next request may be sent, if proposals are waiting and none is in flight.
     pub fn next_deadline(&self) -> Option<TimestampMs> {
         (self.in_flight.is_empty() && !self.waiting.is_empty()).then_some(self.pause_until)
     }
 
-    /// The request was answered, partition by partition. Those that the answer leaves out go into the next one.
+    /// Handles the response, with one outcome per partition. Partitions missing from it are requeued.
     pub fn answered(
         &mut self,
         mut outcomes: BTreeMap<ReplicaKey, AlterOutcome>,
@@ -60,7 +61,7 @@ impl AlterQueue {
         settled
     }
 
-    /// The request was refused as a whole, or did not arrive: it is sent again until it is answered.
+    /// Handles a top-level error or a lost request by requeuing all its proposals.
     pub fn failed(&mut self, now: TimestampMs) {
         for (key, proposal) in std::mem::take(&mut self.in_flight) {
             self.retry(key, proposal, now);
@@ -81,14 +82,14 @@ mod tests {
     const B: ReplicaKey = (Uuid(1), 1);
 
     #[test]
-    fn one_request_is_under_way_and_carries_all_that_waited() {
+    fn sends_all_waiting_proposals_in_one_request() {
         let mut queue = AlterQueue::default();
         assert_eq!(queue.next(TimestampMs(0)), None);
         queue.submit(A, proposal(1));
         queue.submit(B, proposal(1));
         assert_eq!(queue.next(TimestampMs(0)).map(BTreeMap::len), Some(2));
         queue.submit(A, proposal(2));
-        assert_eq!(queue.next(TimestampMs(0)), None, "one is under way");
+        assert_eq!(queue.next(TimestampMs(0)), None, "a request is in flight");
         assert_eq!(queue.next_deadline(), None);
         let refused = || AlterOutcome::Refused(ErrorCode::FencedLeaderEpoch);
         let settled = queue.answered([(A, refused()), (B, refused())].into(), TimestampMs(0));
@@ -97,7 +98,7 @@ mod tests {
     }
 
     #[test]
-    fn what_was_not_answered_is_sent_again_after_a_pause_unless_a_newer_took_its_place() {
+    fn retries_after_backoff_unless_superseded() {
         let mut queue = AlterQueue::default();
         queue.submit(A, proposal(1));
         queue.submit(B, proposal(1));
@@ -108,6 +109,10 @@ mod tests {
         assert_eq!(queue.next_deadline(), Some(TimestampMs(1050)));
         assert_eq!(queue.next(TimestampMs(1050)), Some(&[(A, proposal(2)), (B, proposal(1))].into()));
         assert!(queue.answered(BTreeMap::new(), TimestampMs(2000)).is_empty());
-        assert_eq!(queue.next(TimestampMs(2050)).map(BTreeMap::len), Some(2), "an answer that leaves them out is none");
+        assert_eq!(
+            queue.next(TimestampMs(2050)).map(BTreeMap::len),
+            Some(2),
+            "partitions missing from the response are retried"
+        );
     }
 }

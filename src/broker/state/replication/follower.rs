@@ -1,67 +1,68 @@
-//! One partition that this broker follows, in one term of its leader.
+//! Fetch state of one followed partition in one leader epoch.
 
 use logbus_model::{ErrorCode, LeaderEpoch, Offset, TimestampMs};
 
-/// What the machine asks of the follower's own log.
+/// Read-only view of the follower's log.
 pub trait ReplicaLog {
-    /// Log end offset.
+    /// Returns the log end offset.
     fn end(&self) -> Offset;
-    /// The newest leader epoch in it, -1 if it has none.
+    /// Returns the latest leader epoch in the log, or -1.
     fn latest_epoch(&self) -> LeaderEpoch;
-    /// The largest epoch up to `epoch`, and where it ended; (-1, -1) if undefined (`LeaderEpochFileCache.endOffsetFor`).
+    /// Returns the largest epoch up to `epoch` and its end offset, or (-1, -1) if undefined
+    /// (`LeaderEpochFileCache.endOffsetFor`).
     fn end_offset_for_epoch(&self, epoch: LeaderEpoch) -> (LeaderEpoch, Offset);
 }
 
-/// Where a follower stands, as its fetch tells the leader.
+/// A follower's fetch position.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Position {
-    /// The term in which it follows.
+    /// Current leader epoch.
     pub leader_epoch: LeaderEpoch,
-    /// The next offset it needs: the end of its log.
+    /// Fetch offset, which is the log end offset.
     pub offset: Offset,
-    /// The epoch of what stands before, -1 if nothing does.
+    /// Last fetched epoch, or -1 if the log has none.
     pub last_epoch: LeaderEpoch,
 }
 
-/// What to ask the leader for.
+/// The next request to send to the leader.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Want {
-    /// Records from a position on (Fetch).
+    /// Fetch from a position.
     Records(Position),
-    /// Where its log ends (ListOffsets -1), in this term.
+    /// ListOffsets for the log end offset (-1), in this leader epoch.
     LeaderEnd(LeaderEpoch),
-    /// Where its log begins (ListOffsets -4), in this term.
+    /// ListOffsets for the local log start offset (-4), in this leader epoch.
     LeaderStart(LeaderEpoch),
 }
 
-/// One partition of a leader's answer to a fetch, without the records.
+/// One partition of a fetch response, without the records.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct FetchAnswer {
-    /// The partition's error.
+    /// Partition error code.
     pub error: ErrorCode,
-    /// The epoch up to which the two logs may agree, and where it ended at the leader (KIP-595).
+    /// Diverging epoch: the last epoch that the logs may share, and its end offset on the leader (KIP-595).
     pub diverging: Option<(LeaderEpoch, Offset)>,
 }
 
-/// What to do to the own log.
+/// The action to apply to the local log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Action {
-    /// Nothing.
+    /// Do nothing.
     Nothing,
-    /// Append the records of the answer, and take its high watermark and log start.
+    /// Append the response's records, and adopt its high watermark and log start offset.
     Append,
-    /// Remove what stands at this offset and above, also terms that begin there and have no record.
+    /// Truncate to this offset. Empty leader epochs that start there are removed too.
     Truncate(Offset),
-    /// Remove everything and begin at this offset.
+    /// Truncate fully and start at this offset.
     StartOver(Offset),
 }
 
-/// Why an append, or a truncation, was not done.
+/// The reason why an append or a truncation failed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum AppendFailure {
-    /// The records are damaged or do not fit behind the log's end: another answer may be better.
+    /// The records are corrupt or do not continue the log. Fetching again may help.
     Records,
-    /// The disk: nothing more can be done in this term.
+    /// A storage error. Fetching stops for this leader epoch.
     Storage,
 }
 
@@ -70,42 +71,42 @@ enum Step {
     Fetching,
     AsksEnd,
     AsksStart,
-    /// Until the controller names another term.
+    /// Stopped until the controller starts a new leader epoch.
     Stopped,
 }
 
-/// A partition that follows a leader, in one term.
+/// Fetch state of a follower partition in one leader epoch.
 #[derive(Clone, Debug)]
 pub struct FollowerState {
     position: Position,
     step: Step,
-    /// Nothing is asked before this time.
+    /// No request is sent before this time.
     pause_until: TimestampMs,
-    /// How often in a row the leader said that it does not lead, or not yet.
+    /// Number of consecutive responses saying that the broker is not the leader, or not yet.
     too_early: u8,
 }
 
-/// The first pause after a leader that does not lead yet is this part of `replica.fetch.backoff.ms`, as a power of two.
+/// The first backoff for a leader that is not ready is `replica.fetch.backoff.ms` divided by two to this power.
 const FIRST_PAUSE: u8 = 6;
 
 impl FollowerState {
-    /// Begins to follow, from the end of the own log.
+    /// Starts following from the local log end offset.
     pub fn new(leader_epoch: LeaderEpoch, log: &impl ReplicaLog) -> FollowerState {
         let position = Position { leader_epoch, offset: log.end(), last_epoch: log.latest_epoch() };
         FollowerState { position, step: Step::Fetching, pause_until: TimestampMs(0), too_early: 0 }
     }
 
-    /// Where it stands.
+    /// Returns the fetch position.
     pub const fn position(&self) -> Position {
         self.position
     }
 
-    /// Whether it waits for another term: the leader's answer or the own disk left nothing else to do.
+    /// Returns whether fetching has stopped until the next leader epoch, because of a fenced epoch or a storage error.
     pub const fn is_stopped(&self) -> bool {
         matches!(self.step, Step::Stopped)
     }
 
-    /// What to ask the leader for now.
+    /// Returns the request to send now, if any.
     pub fn wants(&self, now: TimestampMs) -> Option<Want> {
         if now < self.pause_until {
             return None;
@@ -118,7 +119,7 @@ impl FollowerState {
         }
     }
 
-    /// When it wants something, if it ever does.
+    /// Returns when the next request is due, or `None` if fetching has stopped.
     pub const fn next_deadline(&self) -> Option<TimestampMs> {
         match self.step {
             Step::Stopped => None,
@@ -126,13 +127,13 @@ impl FollowerState {
         }
     }
 
-    /// Pauses after an answer that did not come or said to come again (`replica.fetch.backoff.ms`).
+    /// Backs off after a missing response or a retriable error (`replica.fetch.backoff.ms`).
     pub fn delay(&mut self, now: TimestampMs, backoff_ms: i64) {
         self.pause_until = now + backoff_ms;
     }
 
-    /// Takes the answer to a fetch that was sent from `sent`. One that is to another position than the present is to
-    /// nobody any more.
+    /// Handles the response to a fetch sent from position `sent`. A response for any other than the current position is
+    /// ignored.
     pub fn answered(
         &mut self,
         sent: &Position,
@@ -155,11 +156,11 @@ impl FollowerState {
         }
     }
 
-    /// Takes where the leader's log ends or begins, as the last [`Want`] asked in the term `asked_in`.
+    /// Handles the ListOffsets response for the last [`Want`], which was sent in leader epoch `request_epoch`.
     ///
-    /// A follower that is ahead of its leader is cut to the leader's end: only an unclean election makes one, or a
-    /// leader that lost its epochs. One that ends before the leader begins starts over there. Else its own end was good
-    /// after all, or became so meanwhile (`fetchOffsetAndTruncate`).
+    /// A follower that is ahead of the leader truncates to the leader's log end offset. That happens only after an
+    /// unclean election, or if the leader lost its epoch history. A follower that ends before the leader's log start
+    /// offset restarts there. Otherwise its offset is valid, or has become valid (`fetchOffsetAndTruncate`).
     pub fn located(
         &mut self,
         asked_in: LeaderEpoch,
@@ -182,7 +183,7 @@ impl FollowerState {
             (Step::AsksStart, Ok(leader_start)) if leader_start > own_end => Action::StartOver(leader_start),
             (Step::AsksStart, Ok(_)) => {
                 self.go_on(log);
-                // The leader may refuse the same offset again; there is no hurry to hear it.
+                // The leader may reject the same offset again, so back off.
                 self.delay(now, backoff_ms);
                 Action::Nothing
             }
@@ -190,10 +191,11 @@ impl FollowerState {
         }
     }
 
-    /// How many of an answer's batches may be appended, by the terms that they were written in: those before the first of a
-    /// later term than the one that was asked in, or of an earlier one than what stands before it. An answer is read from the
-    /// leader's files while it is on its way. If the leader lost the partition meanwhile, its log was cut and filled anew with
-    /// what its successor has: behind what the follower has, that would hide for good that the two part before
+    /// Returns how many leading batches of a response may be appended, given their leader epochs. It stops at the first
+    /// batch whose epoch is above the request's, or below the preceding batch's.
+    ///
+    /// The leader reads a response from its files while sending it. If it loses leadership meanwhile, it may truncate
+    /// its log and refill it from the new leader. Appending those batches would permanently hide an earlier divergence
     /// (KAFKA-18723).
     pub fn of_this_term(&self, written_in: impl IntoIterator<Item = LeaderEpoch>) -> usize {
         let mut before = self.position.last_epoch;
@@ -205,17 +207,17 @@ impl FollowerState {
         written_in.into_iter().take_while(follows).count()
     }
 
-    /// The records of an answer stand in the log, or there were none.
+    /// Updates the position after a response's records, if any, were appended.
     pub fn appended(&mut self, log: &impl ReplicaLog) {
         self.go_on(log);
     }
 
-    /// The log was cut as an [`Action`] asked.
+    /// Updates the position after the log was truncated for an [`Action`].
     pub fn truncated(&mut self, log: &impl ReplicaLog) {
         self.go_on(log);
     }
 
-    /// What an [`Action`] asked for was not done.
+    /// Handles an [`Action`] that failed.
     pub fn append_failed(&mut self, failure: AppendFailure, now: TimestampMs, backoff_ms: i64) {
         match failure {
             AppendFailure::Records => self.delay(now, backoff_ms),
@@ -232,10 +234,10 @@ impl FollowerState {
 
     fn refused(&mut self, error: ErrorCode, now: TimestampMs, backoff_ms: i64) -> Action {
         match error {
-            // The leader has a newer term, of which the controller will tell.
+            // The leader has a newer epoch, which the next metadata update will bring.
             ErrorCode::FencedLeaderEpoch => self.step = Step::Stopped,
-            // It has not heard of its term, as a rule: everyone hears of an election within a moment, and until all in
-            // sync fetch, nothing is committed. So the first pauses are short.
+            // Usually the leader has not seen its election yet, and will shortly. Nothing is committed until all ISR
+            // members fetch, so start with a short backoff.
             ErrorCode::UnknownLeaderEpoch
             | ErrorCode::NotLeaderOrFollower
             | ErrorCode::UnknownTopicId
@@ -244,15 +246,14 @@ impl FollowerState {
                 self.too_early = self.too_early.saturating_add(1);
                 self.delay(now, pause.max(backoff_ms.min(1)));
             }
-            // A disk that may come back.
+            // For example a storage error, which may clear.
             _ => self.delay(now, backoff_ms),
         }
         Action::Nothing
     }
 
-    /// Where the own log and the leader's part, as far as one answer tells (`getOffsetTruncationState`). If the own log
-    /// does not know the epoch that the leader speaks of, it is cut to the end of the one before: the next fetch asks
-    /// again from there.
+    /// Returns the truncation offset for a diverging epoch (`getOffsetTruncationState`). If the local log lacks that
+    /// epoch, this is the end of the preceding one, and the next fetch continues the search from there.
     fn parting(&self, epoch: LeaderEpoch, leader_end: Offset, log: &impl ReplicaLog) -> Offset {
         let own_end = log.end();
         if leader_end == Offset::NONE {

@@ -1,5 +1,5 @@
-//! A follower's half of a fetch session (KIP-227, `FetchSessionHandler`): what the leader remembers of the last request
-//! need not be said again.
+//! Follower side of a fetch session (KIP-227, `FetchSessionHandler`). Requests omit the partitions that the leader has
+//! cached unchanged.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
@@ -8,16 +8,16 @@ use super::ReplicaKey;
 use crate::fetch_session::FetchWant;
 use logbus_model::ErrorCode;
 
-/// What goes into one request.
+/// The session fields and partitions of one fetch request.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SessionFetch {
     /// `session_id`.
     pub id: i32,
     /// `session_epoch`.
     pub epoch: i32,
-    /// Partitions that are new to the leader, or wanted otherwise than before.
+    /// Partitions that are new or have changed parameters.
     pub wants: Vec<(ReplicaKey, FetchWant)>,
-    /// Partitions that are not wanted any more.
+    /// Partitions to remove from the session.
     pub forgotten: Vec<ReplicaKey>,
 }
 
@@ -25,17 +25,17 @@ pub struct SessionFetch {
 #[derive(Debug, Default)]
 pub struct FetcherSession {
     id: i32,
-    /// Of the next request; 0 asks for a new session.
+    /// Epoch of the next request. 0 requests a new session.
     epoch: i32,
-    /// In the order of keys, so that a topic's partitions stand together.
+    /// Sorted by key, so that a topic's partitions are adjacent.
     partitions: BTreeMap<ReplicaKey, Said>,
-    /// How many are wanted.
+    /// Number of partitions to fetch.
     wanted: usize,
-    /// Those of which the next request may have something to say.
+    /// Partitions that the next request may have to include.
     changed: BTreeSet<ReplicaKey>,
 }
 
-/// What is wanted of a partition, and what the leader has been told; nothing if it is not to read it.
+/// A partition's desired and last sent fetch parameters. `None` means that it is not fetched.
 #[derive(Clone, Copy, Debug, Default)]
 struct Said {
     want: Option<FetchWant>,
@@ -43,7 +43,7 @@ struct Said {
 }
 
 impl FetcherSession {
-    /// Says what is wanted of a partition from the next request on; `None` if nothing is.
+    /// Sets a partition's fetch parameters for the next request. `None` stops fetching it.
     pub fn want(&mut self, key: ReplicaKey, want: Option<FetchWant>) {
         let said = match want {
             Some(_) => self.partitions.entry(key).or_default(),
@@ -64,13 +64,14 @@ impl FetcherSession {
         }
     }
 
-    /// Whether there is nothing to ask for.
+    /// Returns whether there are no partitions to fetch.
     pub const fn wants_nothing(&self) -> bool {
         self.wanted == 0
     }
 
-    /// The next request. It must be answered, by [`FetcherSession::answered`] or [`FetcherSession::failed`], before the one
-    /// after. One that asks for everything begins behind `last`: a leader that keeps no sessions reads in that order.
+    /// Builds the next request. Call [`FetcherSession::answered`] or [`FetcherSession::failed`] before building
+    /// another. A full request starts after partition `last`, because a leader without a session reads in request
+    /// order.
     pub fn next(&mut self, last: Option<ReplicaKey>) -> SessionFetch {
         if self.epoch == 0 {
             self.changed.clear();
@@ -103,12 +104,12 @@ impl FetcherSession {
         SessionFetch { id: self.id, epoch: self.epoch, wants, forgotten }
     }
 
-    /// What the leader was last told of a partition.
+    /// Returns the parameters last sent for a partition.
     pub fn sent(&self, key: &ReplicaKey) -> Option<&FetchWant> {
         self.partitions.get(key)?.told.as_ref()
     }
 
-    /// Takes an answer without an error: it names the session, or 0 if the leader keeps none.
+    /// Handles a successful response. `id` is the session ID, or 0 if the leader created no session.
     pub fn answered(&mut self, id: i32) {
         self.epoch = match (id, self.epoch) {
             (0, _) => 0,
@@ -118,8 +119,8 @@ impl FetcherSession {
         self.id = id;
     }
 
-    /// Takes an error of a whole request, or none if no answer came. The next request begins a new session, and ends the
-    /// old one, if the leader has it.
+    /// Handles a top-level error, or `None` if no response arrived. The next request creates a new session, and closes
+    /// the old one if the leader still has it.
     pub fn failed(&mut self, error: Option<ErrorCode>) {
         if error == Some(ErrorCode::FetchSessionIdNotFound) {
             self.id = 0;
@@ -144,7 +145,7 @@ mod tests {
         list.iter().map(|&(partition, offset)| ((Uuid(7), partition), want(offset))).collect()
     }
 
-    /// The request for these partitions and no other.
+    /// Builds the request for exactly these partitions.
     fn next(session: &mut FetcherSession, list: &[(i32, i64)]) -> SessionFetch {
         (0..10).for_each(|partition| {
             let wanted = list.iter().find(|(wanted, _)| *wanted == partition);
@@ -155,7 +156,7 @@ mod tests {
     }
 
     #[test]
-    fn only_changes_are_said_again() {
+    fn sends_only_changes() {
         let mut session = FetcherSession::default();
         let first = next(&mut session, &[(0, 5), (1, 6)]);
         assert_eq!((first.id, first.epoch, first.wants.len()), (0, 0, 2));
@@ -169,7 +170,7 @@ mod tests {
     }
 
     #[test]
-    fn after_a_failure_everything_is_said_anew_and_the_old_session_is_ended() {
+    fn failure_closes_the_session_and_sends_a_full_request() {
         let mut session = FetcherSession::default();
         next(&mut session, &[(0, 5)]);
         session.answered(42);
@@ -178,13 +179,13 @@ mod tests {
         let anew = next(&mut session, &[(0, 5)]);
         assert_eq!((anew.id, anew.epoch, anew.wants.len()), (42, 0, 1));
         session.failed(Some(ErrorCode::FetchSessionIdNotFound));
-        assert_eq!(next(&mut session, &[(0, 5)]).id, 0, "there is nothing to end");
+        assert_eq!(next(&mut session, &[(0, 5)]).id, 0, "there is no session to close");
         session.answered(0);
         assert_eq!(next(&mut session, &[(0, 5)]).wants.len(), 1, "the leader keeps no session");
     }
 
     #[test]
-    fn what_changes_back_before_the_next_request_is_not_said() {
+    fn omits_changes_that_were_reverted() {
         let mut session = FetcherSession::default();
         next(&mut session, &[(0, 5), (1, 5)]);
         session.answered(42);
@@ -201,7 +202,7 @@ mod tests {
     }
 
     #[test]
-    fn a_request_for_everything_begins_behind_the_one_that_was_served_last() {
+    fn full_request_starts_after_the_last_served_partition() {
         let mut session = FetcherSession::default();
         (0..4).for_each(|partition| session.want((Uuid(7), partition), Some(want(0))));
         let order = |fetch: SessionFetch| fetch.wants.iter().map(|((_, partition), _)| *partition).collect::<Vec<_>>();
@@ -210,9 +211,9 @@ mod tests {
         assert_eq!(order(session.next(None)), [0, 1, 2, 3], "the leader keeps no session");
     }
 
-    /// Whatever is wanted, the leader's half reads exactly that.
+    /// The leader's session reads exactly the partitions that the follower wants.
     #[test]
-    fn both_halves_agree_on_what_is_read() {
+    fn leader_and_follower_sessions_agree() {
         let mut follower = FetcherSession::default();
         let mut leader = FetchSessions::<()>::new(10, 1000, 500);
         let rounds: [&[(i32, i64)]; 6] =

@@ -1,24 +1,22 @@
-//! Bounds on the bytes that replication may move for replicas that are not in sync yet (KIP-73): reassigned replicas must
-//! not take the network from those that serve.
+//! Replication throttles for replicas outside the ISR (KIP-73), so that reassignments do not saturate the network.
 
 use logbus_model::{BrokerId, PartitionId, TimestampMs};
 
-/// How many milliseconds' worth of bytes are saved up while nothing moves: little, so that a short move keeps to the
-/// rate too.
+/// Maximum burst, in milliseconds at the throttle rate. It is small so that short reassignments also keep to the rate.
 const BURST_MS: i64 = 100;
-/// How long who waits under a rate of zero waits before it looks again.
+/// Poll interval while the rate is zero.
 const STANDSTILL_MS: i64 = 1_000;
-/// The rate that is no bound.
+/// The rate that disables throttling.
 const UNBOUNDED: i64 = i64::MAX;
 
-/// A bound in bytes a second: a bucket that fills evenly, and holds what a tenth of a second brings. What is taken may
-/// overdraw it, so that answers need not be cut; then nothing more is given until it has filled again.
+/// A token bucket in bytes per second, with a capacity of 100 ms at that rate. A response may overdraw it, so it never
+/// has to be split. Nothing more is allowed until the balance is positive again.
 #[derive(Clone, Debug)]
 pub struct Throttle {
     rate: i64,
-    /// Thousandths of bytes that may be moved now, so that no part of a byte is lost; below zero after an overdraft.
+    /// Balance in thousandths of a byte, to avoid rounding losses. Negative after an overdraft.
     left: i64,
-    /// When `left` was true.
+    /// Time of the last refill.
     at: TimestampMs,
 }
 
@@ -29,14 +27,14 @@ impl Default for Throttle {
 }
 
 impl Throttle {
-    /// Puts another rate in force, in bytes a second; `i64::MAX` is no bound.
+    /// Sets the rate in bytes per second. `i64::MAX` means unlimited.
     pub fn set_rate(&mut self, rate: i64, now: TimestampMs) {
         if self.rate != rate {
             *self = Throttle { rate, left: rate.saturating_mul(BURST_MS), at: now };
         }
     }
 
-    /// Whether nothing may be moved now.
+    /// Returns whether the throttle is exceeded.
     pub fn is_exceeded(&mut self, now: TimestampMs) -> bool {
         if self.rate == UNBOUNDED {
             return false;
@@ -45,17 +43,17 @@ impl Throttle {
         self.left <= 0
     }
 
-    /// How many bytes are there to be moved now; below zero after an overdraft.
+    /// Returns the number of bytes available now, which is negative after an overdraft.
     pub fn left(&mut self, now: TimestampMs) -> i64 {
         if self.rate == UNBOUNDED {
             return UNBOUNDED;
         }
         self.fill(now);
-        // Part of a byte is enough to go on.
+        // Round up, so that a fraction of a byte allows progress.
         self.left.saturating_add(999).div_euclid(1_000)
     }
 
-    /// Notes bytes that were moved.
+    /// Records transferred bytes.
     pub fn record(&mut self, bytes: u64, now: TimestampMs) {
         if self.rate != UNBOUNDED {
             self.fill(now);
@@ -63,16 +61,16 @@ impl Throttle {
         }
     }
 
-    /// How many milliseconds it takes until something may be moved again.
+    /// Returns the milliseconds until a transfer is allowed again.
     pub fn wait_ms(&mut self, now: TimestampMs) -> i64 {
         if !self.is_exceeded(now) {
             return 0;
         }
-        // Nothing ever comes under a rate of zero; somebody may raise it.
+        // A rate of zero never refills, but it may be raised.
         if self.rate == 0 { STANDSTILL_MS } else { self.left.saturating_neg() / self.rate + 1 }
     }
 
-    /// A clock that goes back begins anew from there.
+    /// Refills the bucket. If the clock went backwards, refilling continues from the new time.
     fn fill(&mut self, now: TimestampMs) {
         let passed = (now - self.at).max(0);
         let filled = self.left.saturating_add(self.rate.saturating_mul(passed));
@@ -80,20 +78,22 @@ impl Throttle {
     }
 }
 
-/// Which replicas of a topic a bound holds for (`leader.replication.throttled.replicas` and the follower's).
+/// The throttled replicas of a topic (`leader.replication.throttled.replicas` or
+/// `follower.replication.throttled.replicas`).
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub enum ThrottledReplicas {
-    /// None.
+    /// No replica.
     #[default]
     None,
-    /// `*`: all.
+    /// All replicas (`*`).
     All,
-    /// These, by partition and broker.
+    /// The listed (partition, broker) pairs.
     Some(Vec<(PartitionId, BrokerId)>),
 }
 
 impl ThrottledReplicas {
-    /// Reads the setting's items; what is no pair was refused when it was set.
+    /// Parses the config's list items. Invalid items are skipped, because validation rejects them when the config is
+    /// set.
     pub fn read(items: &[String]) -> ThrottledReplicas {
         if items.iter().any(|item| item.trim() == "*") {
             return ThrottledReplicas::All;
@@ -106,7 +106,7 @@ impl ThrottledReplicas {
         if pairs.is_empty() { ThrottledReplicas::None } else { ThrottledReplicas::Some(pairs) }
     }
 
-    /// Whether the bound holds for a broker's replica.
+    /// Returns whether a broker's replica is throttled.
     pub fn has(&self, partition: PartitionId, broker: BrokerId) -> bool {
         match self {
             ThrottledReplicas::None => false,
@@ -131,7 +131,7 @@ mod tests {
     }
 
     #[test]
-    fn an_overdraft_is_waited_for() {
+    fn waits_after_an_overdraft() {
         let mut throttle = throttle(1_000);
         assert!(!throttle.is_exceeded(NOW));
         throttle.record(3_000, NOW);
@@ -142,7 +142,7 @@ mod tests {
     }
 
     #[test]
-    fn an_idle_while_saves_up_a_tenth_of_a_second() {
+    fn burst_is_limited_to_100_ms() {
         let mut throttle = throttle(10_000);
         assert_eq!(throttle.left(NOW + 60_000), 1_000);
         throttle.record(1_500, NOW + 60_000);
@@ -151,7 +151,7 @@ mod tests {
     }
 
     #[test]
-    fn without_a_rate_nothing_is_bounded_and_at_zero_everything_is() {
+    fn default_is_unlimited_and_zero_blocks_everything() {
         let mut unbounded = Throttle::default();
         unbounded.record(u64::MAX, NOW);
         assert_eq!((unbounded.is_exceeded(NOW), unbounded.wait_ms(NOW)), (false, 0));
@@ -160,17 +160,17 @@ mod tests {
     }
 
     #[test]
-    fn the_same_rate_again_gives_nothing_away() {
+    fn setting_the_same_rate_keeps_the_balance() {
         let mut throttle = throttle(1_000);
         throttle.record(5_000, NOW);
         throttle.set_rate(1_000, NOW);
         assert!(throttle.is_exceeded(NOW));
         throttle.set_rate(2_000, NOW);
-        assert!(!throttle.is_exceeded(NOW), "a new rate begins anew");
+        assert!(!throttle.is_exceeded(NOW), "a new rate resets the balance");
     }
 
     #[test]
-    fn replicas_are_named_by_partition_and_broker() {
+    fn parses_throttled_replicas() {
         let read = |items: &[&str]| ThrottledReplicas::read(&items.iter().map(|i| (*i).to_owned()).collect::<Vec<_>>());
         assert_eq!(read(&[]), ThrottledReplicas::None);
         assert_eq!(read(&["*"]), ThrottledReplicas::All);
@@ -182,7 +182,7 @@ mod tests {
     proptest! {
         #![proptest_config(ProptestConfig { failure_persistence: None, ..ProptestConfig::default() })]
 
-        /// Who moves bytes only while it may moves no more than the rate, the burst and one piece.
+        /// A sender that obeys the throttle transfers at most the rate, plus the burst and one response.
         #[test]
         fn the_rate_holds_over_time(rate in 1i64..1_000_000, steps in proptest::collection::vec((0i64..500, 1u64..5_000), 1..200)) {
             let mut throttle = throttle(rate);
@@ -193,14 +193,14 @@ mod tests {
                     throttle.record(bytes, now);
                     moved += bytes as i64;
                 }
-                let most = rate * (now - NOW) / 1_000 + rate / 10 + 5_000;
-                prop_assert!(moved <= most, "{moved} of {most} bytes");
+                let max = rate * (now - NOW) / 1_000 + rate / 10 + 5_000;
+                prop_assert!(moved <= max, "{moved} of {max} bytes");
             }
         }
 
-        /// Looking often loses nothing: slow rates fill too.
+        /// Frequent polling loses no tokens, even at low rates.
         #[test]
-        fn a_slow_rate_fills_however_often_one_looks(rate in 1i64..1_000) {
+        fn frequent_polling_loses_no_tokens(rate in 1i64..1_000) {
             let mut throttle = throttle(rate);
             throttle.record(rate as u64 + 10, NOW);
             let needed = 11_000 / rate + 1_000;

@@ -1,18 +1,18 @@
-//! What is asked of the machine, and what it answers.
+//! Request and response types of the transaction coordinator.
 //!
-//! It and `transaction` name each other: they are the vocabulary of one machine.
+//! This module and `transaction` depend on each other, because together they define the state machine's types.
 
 use std::sync::Arc;
 
 use super::transaction::{Ending, Level, Partition};
 use logbus_model::{ErrorCode, ProducerEpoch, ProducerId};
 
-/// One instance of a producer: a later one has a higher epoch, or another id.
+/// One producer instance. A later instance has a higher epoch or a different ID.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Producer {
-    /// Its id.
+    /// Producer ID.
     pub id: ProducerId,
-    /// Its epoch.
+    /// Producer epoch.
     pub epoch: ProducerEpoch,
 }
 
@@ -21,35 +21,35 @@ pub struct Producer {
 pub struct Init {
     /// The transactional id.
     pub id: Arc<str>,
-    /// After which time without an end its transactions are aborted.
+    /// Transaction timeout.
     pub timeout_ms: i32,
-    /// Who the producer takes itself for, where it says so (KIP-360).
+    /// The producer's current ID and epoch, if it sent them (KIP-360).
     pub expected: Option<Producer>,
-    /// A producer id that nobody has, once the machine has said that it needs one.
+    /// A fresh producer ID, supplied after [`Answer::NeedsProducerId`].
     pub unused: Option<ProducerId>,
 }
 
-/// AddPartitionsToTxn of one transaction; AddOffsetsToTxn names the partition of the group's offsets.
+/// AddPartitionsToTxn for one transaction. AddOffsetsToTxn adds the group's `__consumer_offsets` partition.
 #[derive(Clone, Debug)]
 pub struct AddPartitions {
     /// The transactional id.
     pub id: Arc<str>,
-    /// Who asks.
+    /// The requesting producer.
     pub producer: Producer,
-    /// What the transaction will write to.
+    /// Partitions to add.
     pub partitions: Vec<Partition>,
-    /// How the client speaks of transactions.
+    /// The client's transaction version.
     pub level: Level,
 }
 
-/// Whether partitions belong to a transaction: what a leader asks before it takes the first batch.
+/// A leader's check, before it appends a transaction's first batch, that partitions belong to the transaction.
 #[derive(Clone, Debug)]
 pub struct Verify {
     /// The transactional id.
     pub id: Arc<str>,
-    /// Who writes.
+    /// The writing producer.
     pub producer: Producer,
-    /// What it writes to.
+    /// Partitions to verify.
     pub partitions: Vec<Partition>,
 }
 
@@ -58,45 +58,45 @@ pub struct Verify {
 pub struct End {
     /// The transactional id.
     pub id: Arc<str>,
-    /// Who asks.
+    /// The requesting producer.
     pub producer: Producer,
-    /// How the transaction ends.
+    /// Commit or abort.
     pub ending: Ending,
-    /// How the client speaks of transactions.
+    /// The client's transaction version.
     pub level: Level,
     /// As in [`Init`].
     pub unused: Option<ProducerId>,
 }
 
-/// What is asked.
+/// A request to the transaction coordinator.
 #[derive(Clone, Debug)]
 pub enum Command {
-    /// A producer begins.
+    /// InitProducerId.
     Init(Init),
-    /// A transaction grows.
+    /// AddPartitionsToTxn or AddOffsetsToTxn.
     AddPartitions(AddPartitions),
-    /// A leader asks.
+    /// Verification by a partition leader.
     Verify(Verify),
-    /// A transaction ends.
+    /// EndTxn.
     End(End),
-    /// All markers of an end are written.
+    /// All markers of a transaction have been written.
     Marked {
         /// The transactional id.
         id: Arc<str>,
-        /// Whose markers they were.
+        /// Producer ID and epoch in the markers.
         producer: Producer,
     },
 }
 
-/// What is answered.
+/// A response from the transaction coordinator.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Answer {
-    /// To [`Command::Init`] and [`Command::End`]: who the producer is from now on.
+    /// For [`Command::Init`] and [`Command::End`]: the producer ID and epoch to use from now on.
     Producer(Result<Producer, ErrorCode>),
-    /// To the same: come again with an unused producer id.
+    /// For the same commands: retry with a fresh producer ID.
     NeedsProducerId,
-    /// To [`Command::Verify`]: a code for each partition, in order.
+    /// For [`Command::Verify`]: one error code per partition, in request order.
     Verified(Vec<ErrorCode>),
-    /// To the others.
+    /// For all other commands.
     Done(ErrorCode),
 }

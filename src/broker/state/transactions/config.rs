@@ -1,15 +1,15 @@
-//! The settings that the machine obeys.
+//! Transaction coordinator config.
 
 use super::transaction::Level;
 
-/// Broker settings of transactions; the defaults are Kafka's.
+/// Broker configs for transactions, with Kafka's defaults.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct TransactionConfig {
-    /// `transaction.version` of the cluster, for ends that no client asks for.
+    /// The cluster's `transaction.version`, used for aborts that the coordinator initiates.
     pub level: Level,
     /// `transaction.max.timeout.ms`.
     pub max_timeout_ms: i32,
-    /// `transactional.id.expiration.ms`: how long an id without a transaction is remembered.
+    /// `transactional.id.expiration.ms`: how long an ID without an open transaction is kept.
     pub id_expiration_ms: i64,
     /// `transaction.abort.timed.out.transaction.cleanup.interval.ms`.
     pub abort_interval_ms: i64,

@@ -1,5 +1,6 @@
-//! Two programs of one transactional id, their coordinator and three partitions: requests are lost or come late, coordinators
-//! and leaders change, epochs run out. Readers of committed records see what was committed, once, and nobody waits for good.
+//! Randomized test with two producers that share a transactional ID, their coordinator and three partitions. Requests
+//! are lost or delayed, coordinators and leaders change, and epochs overflow. `read_committed` consumers must see each
+//! committed record exactly once, and no transaction may hang.
 
 use std::collections::BTreeSet;
 
@@ -23,9 +24,10 @@ enum Step {
     Init,
     Write(usize),
     End(Ending),
-    /// A request that was held up arrives.
+    /// A delayed request arrives.
     Arrives(usize),
-    /// Markers reach so many partitions. The coordinator notes that only if these are all, and then only if it lives.
+    /// Markers are written to `reached` partitions. The coordinator records completion only if that is all of them and
+    /// it survives.
     Mark {
         reached: usize,
         is_noted: bool,
@@ -35,7 +37,7 @@ enum Step {
     Pass(u64),
 }
 
-/// What becomes of a request.
+/// Network outcome of a request.
 #[derive(Clone, Copy, Debug, PartialEq)]
 enum Fate {
     Answered,
@@ -43,14 +45,14 @@ enum Fate {
     HeldUp,
 }
 
-/// Errors that the histories must find.
+/// Injected bugs that the test must detect.
 #[derive(Clone, Copy, Debug, PartialEq)]
 enum Planted {
-    /// A late end of a transaction ends the next one.
+    /// A delayed EndTxn ends the next transaction.
     LateEndCounts,
-    /// A partition takes the first batch of a transaction without the word of its coordinator.
+    /// A partition accepts a transaction's first batch without verification.
     NobodyVouches,
-    /// A late marker of a transaction ends the next one.
+    /// A delayed marker ends the next transaction.
     LateMarkerCounts,
 }
 
@@ -73,7 +75,7 @@ fn histories() -> impl Strategy<Value = History> {
     (first_epoch, proptest::collection::vec((0..2usize, fate, step), 1..100))
 }
 
-/// A record on its way: the how-manieth of all, in which transaction, by whom.
+/// A record in flight, with its global index, transaction and producer.
 #[derive(Clone, Copy, Debug)]
 struct Write {
     record: usize,
@@ -116,7 +118,7 @@ struct Marker {
 enum Late {
     Command(Command),
     Write(Write),
-    /// Its coordinator has vouched for it.
+    /// A write that the coordinator has verified.
     Vouched(Write, Option<Ticket>),
     Marker(Marker),
 }
@@ -157,7 +159,7 @@ impl Partition {
         entry.is_some_and(|entry| entry.txn_first_offset.is_some() && entry.epoch == producer.epoch)
     }
 
-    /// What the log alone tells: the committed records, and where the first open transaction begins.
+    /// Scans the log for the committed records and the first offset of the earliest open transaction.
     fn seen(&self) -> (Vec<usize>, Option<Offset>) {
         let (mut committed, mut open) = (Vec::new(), Vec::new());
         for (header, content) in &self.log {
@@ -178,12 +180,12 @@ struct Program {
     producer: Option<Producer>,
     transaction: usize,
     sequences: [i32; PARTITIONS],
-    /// What it has asked for without an answer: it asks for that again, and for nothing else.
+    /// The request without a response. The producer retries it before sending anything else.
     writing: Option<Write>,
     ending: Option<Ending>,
 }
 
-/// What a program was told of a transaction, and what it asked for.
+/// The requests and responses that a producer saw for one transaction.
 #[derive(Default)]
 struct Truth {
     acknowledged: BTreeSet<usize>,
@@ -203,7 +205,7 @@ struct Cluster {
 }
 
 impl Cluster {
-    /// A coordinator that knows the id, whose last producer had come to this epoch.
+    /// Creates a cluster whose coordinator already has the transactional ID at this producer epoch.
     fn new(epoch: i16, planted: Option<Planted>) -> Cluster {
         let mut world = World::new();
         world.init(None).unwrap();
@@ -249,7 +251,7 @@ impl Cluster {
                     Some(Err(_)) => program.producer = None,
                 }
             }
-            // Who commits has an answer to all that was written.
+            // A producer commits only after all its writes are acknowledged.
             (Step::End(ending), Some(producer)) if program.writing.is_none() || ending == Ending::Abort => {
                 let ending = *program.ending.get_or_insert(ending);
                 self.transactions[program.transaction].asked = Some(ending);
@@ -281,7 +283,7 @@ impl Cluster {
         }
     }
 
-    /// Asks the coordinator; its answer, if there is one.
+    /// Sends a request to the coordinator and returns the response, if it arrives.
     fn ask(&mut self, fate: Fate, command: Command) -> Option<Result<Producer, ErrorCode>> {
         if fate == Fate::HeldUp {
             self.late.push(Late::Command(command));
@@ -297,7 +299,7 @@ impl Cluster {
 
     fn send(&mut self, fate: Fate, write: Write) -> Option<Result<(), ErrorCode>> {
         if fate == Fate::HeldUp {
-            // On its way to the partition, or while the coordinator is asked.
+            // Delay the write either before or after verification.
             let late = if write.record.is_multiple_of(2) { Ok(None) } else { self.vouch(&write).map(Some) };
             self.late.extend(late.map(|ticket| match ticket {
                 None => Late::Write(write),
@@ -309,7 +311,7 @@ impl Cluster {
         Some(answer).filter(|_| fate == Fate::Answered)
     }
 
-    /// The ticket under which the first batch of a transaction is taken.
+    /// Verifies a transaction's first batch and returns its guard.
     fn vouch(&mut self, write: &Write) -> Result<Option<Ticket>, ErrorCode> {
         let partition = &mut self.partitions[write.partition];
         if partition.is_open(write.producer) {
@@ -338,7 +340,7 @@ impl Cluster {
         Ok(())
     }
 
-    /// Has markers written; of some a copy arrives once more, later.
+    /// Writes markers. If `is_repeated` is set, duplicates arrive later.
     fn mark(&mut self, reached: usize, is_noted: bool, is_repeated: bool) {
         let Some(transaction) = self.world.shard.unmarked().map(|(_, transaction)| transaction.clone()).next() else {
             return;
@@ -347,7 +349,7 @@ impl Cluster {
         let end = EndTxnMarker { committed, coordinator_epoch: self.coordinator_epoch };
         for (_, partition) in transaction.partitions.iter().take(reached) {
             let marker = Marker { partition: usize::try_from(*partition).unwrap(), producer, end };
-            assert!(self.end_in(marker), "{marker:?} of the coordinator that leads was refused");
+            assert!(self.end_in(marker), "{marker:?} from the current coordinator was rejected");
             self.late.extend(is_repeated.then_some(Late::Marker(marker)));
         }
         if is_noted && reached >= transaction.partitions.len() {
@@ -355,7 +357,7 @@ impl Cluster {
         }
     }
 
-    /// Whether the partition took the marker.
+    /// Returns whether the partition accepted the marker.
     fn end_in(&mut self, Marker { partition, producer, end }: Marker) -> bool {
         let (partition, header) = (&mut self.partitions[partition], header(producer, Sequence::NONE, true));
         let transaction_v2 = self.planted != Some(Planted::LateMarkerCounts);
@@ -367,7 +369,7 @@ impl Cluster {
         is_taken
     }
 
-    /// What was held up arrives; nobody waits for an answer any more.
+    /// Delivers a delayed request whose sender no longer waits for the response.
     fn arrive(&mut self, late: Late) {
         match late {
             Late::Command(Command::End(mut end)) if self.planted == Some(Planted::LateEndCounts) => {
@@ -388,7 +390,7 @@ impl Cluster {
         }
     }
 
-    /// Everything arrives, and what is left open comes to its time limit.
+    /// Delivers all delayed requests and lets open transactions time out.
     fn settle(&mut self) {
         while let Some(late) = self.late.pop() {
             self.arrive(late);
@@ -406,14 +408,16 @@ impl Cluster {
         assert!(seen.iter().all(|(_, open)| open.is_none()), "a transaction stays open: {seen:?}");
         let mut of: Vec<BTreeSet<usize>> = vec![BTreeSet::new(); self.transactions.len()];
         for record in seen.into_iter().flat_map(|(records, _)| records) {
-            assert!(of[self.records[record]].insert(record), "record {record} is there twice");
+            assert!(of[self.records[record]].insert(record), "record {record} is duplicated");
         }
         for (seen, truth) in of.iter().zip(&self.transactions) {
             let is_whole = *seen == truth.acknowledged;
             match (truth.told, truth.asked) {
                 (Some(Ending::Commit), _) => assert!(is_whole, "committed {:?}, {seen:?} seen", truth.acknowledged),
-                (None, Some(Ending::Commit)) => assert!(is_whole || seen.is_empty(), "a half is seen: {seen:?}"),
-                _ => assert!(seen.is_empty(), "nobody committed {seen:?}"),
+                (None, Some(Ending::Commit)) => {
+                    assert!(is_whole || seen.is_empty(), "a transaction is partly visible: {seen:?}")
+                }
+                _ => assert!(seen.is_empty(), "uncommitted records are visible: {seen:?}"),
             }
         }
     }
@@ -430,18 +434,18 @@ fn run((first_epoch, steps): History, planted: Option<Planted>) {
     cluster.check_what_is_seen();
     let epochs: Vec<Producer> =
         cluster.world.log.iter().filter_map(|record| Some(record.value.as_ref()?.producer)).collect();
-    assert!(epochs.is_sorted_by_key(|producer| (producer.id.0, producer.epoch.0)), "an epoch went back: {epochs:?}");
+    assert!(epochs.is_sorted_by_key(|producer| (producer.id.0, producer.epoch.0)), "an epoch decreased: {epochs:?}");
 }
 
 proptest! {
     #[test]
-    fn readers_see_what_was_committed_and_wait_for_nobody(history in histories()) {
+    fn consumers_see_exactly_the_committed_records(history in histories()) {
         run(history, None);
     }
 }
 
 #[test]
-fn histories_find_what_is_planted() {
+fn detects_injected_bugs() {
     for planted in [Planted::LateEndCounts, Planted::NobodyVouches, Planted::LateMarkerCounts] {
         let config =
             ProptestConfig { cases: 20_000, max_shrink_iters: 0, failure_persistence: None, ..Default::default() };
@@ -450,6 +454,6 @@ fn histories_find_what_is_planted() {
             run(history, Some(planted));
             Ok(())
         });
-        assert!(matches!(outcome, Err(TestError::Fail(..))), "{planted:?} was not found");
+        assert!(matches!(outcome, Err(TestError::Fail(..))), "{planted:?} was not detected");
     }
 }

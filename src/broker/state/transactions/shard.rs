@@ -1,4 +1,4 @@
-//! The machine itself: judges what is asked, applies committed records, and keeps time.
+//! The transaction coordinator shard. It validates requests, applies committed records and runs timers.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -9,23 +9,23 @@ use super::transaction::{EndVerdict, Status, Transaction};
 use crate::coordinator::{self, Machine, Millis, Now, OutcomeOf, Replies, Reply, Timers, Token};
 use logbus_model::{ErrorCode, ProducerId};
 
-/// A transactional id as the log has it; no value forgets it.
+/// A `__transaction_state` record.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Record {
     /// The transactional id.
     pub id: Arc<str>,
-    /// What is known of it from now on.
+    /// The new state, or `None` for a tombstone.
     pub value: Option<Transaction>,
 }
 
 type Outcome = coordinator::Outcome<Record, Answer>;
 
-/// What a deadline is for.
+/// The event that a deadline triggers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum Timer {
-    /// The next look for transactions that take too long.
+    /// The next check for timed-out transactions.
     Abort,
-    /// The next look for ids that nobody uses.
+    /// The next check for expired transactional IDs.
     Expiry,
 }
 
@@ -34,9 +34,9 @@ enum Timer {
 pub struct Shard {
     config: Arc<TransactionConfig>,
     transactions: BTreeMap<Arc<str>, Transaction>,
-    /// Ids of which a record is under way: nothing else is decided about them before it is committed.
+    /// IDs with an uncommitted record. No other transition is allowed until it is committed.
     moving: BTreeSet<Arc<str>>,
-    /// Ids whose transaction has ended, and waits for its markers.
+    /// IDs whose transaction is prepared and waits for its markers.
     unmarked: BTreeSet<Arc<str>>,
     timers: Timers<Timer>,
 }
@@ -82,7 +82,7 @@ impl Machine for Shard {
     }
 
     fn can_come_again(command: &Command) -> bool {
-        // What is marked has to be written some time.
+        // No client retries `Marked`, and the completion record must be written eventually.
         !matches!(command, Command::Marked { .. })
     }
 
@@ -141,29 +141,29 @@ impl Machine for Shard {
     }
 
     fn unload(self) -> Vec<Reply<Answer>> {
-        // Whoever waits does so for a write, and learns by its end.
+        // Requests only wait for writes, and fail when those do.
         Vec::new()
     }
 }
 
 impl Shard {
-    /// What is known of a transactional id.
+    /// Returns the state of a transactional ID.
     pub fn transaction(&self, id: &str) -> Option<&Transaction> {
         self.transactions.get(id)
     }
 
-    /// Everything that is known.
+    /// Returns all transactional IDs with their state.
     pub fn transactions(&self) -> impl Iterator<Item = (&Arc<str>, &Transaction)> {
         self.transactions.iter()
     }
 
-    /// Transactions whose end is decided, and whose partitions have to be told: [`Command::Marked`] once all were.
+    /// Returns the prepared transactions whose markers must be written. Send [`Command::Marked`] once they all are.
     pub fn unmarked(&self) -> impl Iterator<Item = (&Arc<str>, &Transaction)> {
         let waiting = self.unmarked.iter().filter(|id| !self.moving.contains(*id));
         waiting.filter_map(|id| self.transactions.get_key_value(id))
     }
 
-    /// Writes what becomes of an id; until it is committed nothing else does.
+    /// Writes a state transition, and blocks further ones until it is committed.
     fn write(&mut self, id: &Arc<str>, value: Transaction, out: &mut Outcome) {
         self.moving.insert(Arc::clone(id));
         out.records.push(Record { id: Arc::clone(id), value: Some(value) });
@@ -191,7 +191,7 @@ impl Shard {
         let next = match known.status {
             Status::PrepareCommit | Status::PrepareAbort => Err(ErrorCode::ConcurrentTransactions),
             Status::Ongoing => {
-                // The epoch that fences is nobody's: whoever asks comes again, and is given the one after it.
+                // The fencing epoch is not given to any producer. The client retries and gets the next one.
                 let fenced = known.fenced(self.config.level, now.wall);
                 self.write(&id, fenced, out);
                 return Answer::Producer(Err(ErrorCode::ConcurrentTransactions));
@@ -245,7 +245,8 @@ impl Shard {
         };
         let verdict = known.judge_end(producer, ending, level);
         if self.moving.contains(&id) {
-            // Who is no producer of this id is told so even now, where that cannot change.
+            // Report an invalid or fenced producer even during a pending transition, if the transition cannot change
+            // that.
             return Answer::Producer(Err(match verdict {
                 EndVerdict::Refused(code @ (ErrorCode::InvalidProducerIdMapping | ErrorCode::ProducerFenced))
                     if !level.ends_epochs() =>
@@ -286,7 +287,7 @@ impl Shard {
         ErrorCode::None
     }
 
-    /// Aborts for transactions that take longer than their producers said.
+    /// Returns abort records for the transactions that exceeded their timeout.
     fn overdue(&self, now: Now) -> Vec<Record> {
         let idle = self.transactions.iter().filter(|(id, _)| !self.moving.contains(*id));
         let overdue = idle.filter(|(_, transaction)| {
@@ -300,7 +301,7 @@ impl Shard {
         overdue.map(fence).collect()
     }
 
-    /// Tombstones for ids that nobody has used for long.
+    /// Returns tombstones for expired transactional IDs.
     fn unused(&self, now: Now) -> Vec<Record> {
         let idle = self.transactions.iter().filter(|(id, _)| !self.moving.contains(*id));
         let unused = idle.filter(|(_, transaction)| {
@@ -311,7 +312,7 @@ impl Shard {
     }
 }
 
-/// Whether the one who asks is the producer, and may change its transaction now.
+/// Checks that the requester is the current producer and may modify its transaction now.
 fn is_producer(known: &Transaction, asking: Producer) -> Result<(), ErrorCode> {
     if known.awaits_markers(asking) {
         return Err(ErrorCode::ConcurrentTransactions);
@@ -328,7 +329,7 @@ fn is_producer(known: &Transaction, asking: Producer) -> Result<(), ErrorCode> {
     Ok(())
 }
 
-/// What a client is told of a write that failed (`TransactionStateManager.appendTransactionToLog`).
+/// Maps an append error to a coordinator error (`TransactionStateManager.appendTransactionToLog`).
 fn write_error(error: ErrorCode) -> ErrorCode {
     match error {
         ErrorCode::UnknownTopicOrPartition

@@ -1,4 +1,4 @@
-//! What clients may rely on, as scripts.
+//! Scenario tests of the transaction coordinator's guarantees.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -11,7 +11,7 @@ pub(super) const ID: &str = "payments";
 const OLD: Level = Level(1);
 const NEW: Level = Level(2);
 
-/// A shard, its log and the time. Writes are committed at once.
+/// A shard with its log and clock. Writes commit immediately.
 pub(super) struct World {
     pub(super) shard: Shard,
     pub(super) log: Vec<Record>,
@@ -78,7 +78,7 @@ impl World {
         ProducerId(self.ids)
     }
 
-    /// Writes the markers that wait; gives whose they were, how they end, and where.
+    /// Writes the pending markers, and returns the producer, result and partitions of each transaction.
     pub(super) fn mark(&mut self) -> Vec<(Producer, Ending, Vec<i32>)> {
         let waiting: Vec<(Arc<str>, Transaction)> =
             self.shard.unmarked().map(|(id, transaction)| (Arc::clone(id), transaction.clone())).collect();
@@ -92,7 +92,7 @@ impl World {
         marks
     }
 
-    /// Another coordinator takes over: it knows what the log has, which has no last epochs.
+    /// Fails over to a new coordinator, which loads the log. The log does not store `last_epoch`.
     pub(super) fn fail_over(&mut self) {
         self.shard = Shard::new(Arc::new(TransactionConfig::default()));
         for mut record in self.log.clone() {
@@ -112,7 +112,7 @@ impl World {
         }
     }
 
-    /// Gives the producer this epoch, as if it had come to it.
+    /// Sets the producer's epoch directly.
     pub(super) fn worn_to(&mut self, epoch: i16) -> Producer {
         let mut known = self.shard.transaction(ID).unwrap().clone();
         known.producer.epoch = ProducerEpoch(epoch);
@@ -127,38 +127,38 @@ fn at(id: i64, epoch: i16) -> Producer {
 }
 
 #[test]
-fn a_transaction_is_answered_once_its_end_is_decided_and_marked_with_the_next_epoch() {
+fn end_txn_responds_after_prepare_and_bumps_the_epoch() {
     let mut world = World::new();
     let producer = world.init(None).unwrap();
     assert_eq!(producer, at(1_001, 0));
     assert_eq!((world.add(producer, 0, NEW), world.add(producer, 3, NEW)), (ErrorCode::None, ErrorCode::None));
     let next = world.end(producer, Ending::Commit, NEW).unwrap();
     assert_eq!(next, at(1_001, 1));
-    assert_eq!(world.add(next, 0, NEW), ErrorCode::ConcurrentTransactions, "markers are on their way");
+    assert_eq!(world.add(next, 0, NEW), ErrorCode::ConcurrentTransactions, "the markers are not written yet");
     assert_eq!(world.mark(), [(next, Ending::Commit, vec![0, 3])]);
     assert_eq!(world.shard.transaction(ID).unwrap().status, Status::CompleteCommit);
     assert_eq!(world.add(next, 0, NEW), ErrorCode::None);
 }
 
 #[test]
-fn with_older_clients_the_epoch_outlives_the_transaction() {
+fn older_clients_keep_their_epoch_across_transactions() {
     let mut world = World::new();
     let producer = world.init(None).unwrap();
     world.add(producer, 0, OLD);
     assert_eq!(world.end(producer, Ending::Abort, OLD), Ok(producer));
     assert_eq!(world.end(producer, Ending::Abort, OLD), Err(ErrorCode::ConcurrentTransactions));
     assert_eq!(world.mark(), [(producer, Ending::Abort, vec![0])]);
-    assert_eq!(world.end(producer, Ending::Abort, OLD), Ok(producer), "the answer may have been lost");
+    assert_eq!(world.end(producer, Ending::Abort, OLD), Ok(producer), "the response may have been lost");
     assert_eq!(world.end(producer, Ending::Commit, OLD), Err(ErrorCode::InvalidTxnState));
 }
 
 #[test]
-fn a_second_instance_aborts_what_the_first_left_open_and_fences_it() {
+fn new_instance_aborts_the_open_transaction_and_fences_the_old_one() {
     let mut world = World::new();
     let first = world.init(None).unwrap();
     world.add(first, 0, NEW);
     assert_eq!(world.init(None), Err(ErrorCode::ConcurrentTransactions), "the abort comes first");
-    assert_eq!(world.init(None), Err(ErrorCode::ConcurrentTransactions), "markers are on their way");
+    assert_eq!(world.init(None), Err(ErrorCode::ConcurrentTransactions), "the markers are not written yet");
     assert_eq!(world.mark(), [(at(1_001, 1), Ending::Abort, vec![0])]);
     let second = world.init(None).unwrap();
     assert_eq!(second, at(1_001, 2));
@@ -168,13 +168,13 @@ fn a_second_instance_aborts_what_the_first_left_open_and_fences_it() {
 }
 
 #[test]
-fn a_late_end_changes_nothing_of_the_next_transaction() {
+fn late_end_txn_does_not_affect_the_next_transaction() {
     let mut world = World::new();
     let first = world.init(None).unwrap();
     world.add(first, 0, NEW);
     let second = world.end(first, Ending::Commit, NEW).unwrap();
     world.mark();
-    assert_eq!(world.end(first, Ending::Commit, NEW), Ok(second), "asked again: the same answer");
+    assert_eq!(world.end(first, Ending::Commit, NEW), Ok(second), "a retry gets the same response");
     world.add(second, 7, NEW);
     for ending in [Ending::Commit, Ending::Abort] {
         assert_eq!(world.end(first, ending, NEW), Err(ErrorCode::ProducerFenced));
@@ -183,7 +183,7 @@ fn a_late_end_changes_nothing_of_the_next_transaction() {
 }
 
 #[test]
-fn an_abort_without_a_transaction_takes_the_producer_to_the_next_epoch() {
+fn abort_without_a_transaction_bumps_the_epoch() {
     let mut world = World::new();
     let producer = world.init(None).unwrap();
     let next = world.end(producer, Ending::Abort, NEW).unwrap();
@@ -192,7 +192,7 @@ fn an_abort_without_a_transaction_takes_the_producer_to_the_next_epoch() {
 }
 
 #[test]
-fn a_producer_that_missed_the_answer_is_given_the_same_epoch() {
+fn retried_init_gets_the_same_epoch() {
     let mut world = World::new();
     let first = world.init(None).unwrap();
     let again = world.init(Some(first)).unwrap();
@@ -202,7 +202,7 @@ fn a_producer_that_missed_the_answer_is_given_the_same_epoch() {
 }
 
 #[test]
-fn without_epochs_left_the_producer_goes_on_under_another_id() {
+fn epoch_overflow_rotates_the_producer_id() {
     let mut world = World::new();
     world.init(None).unwrap();
     let last = world.worn_to(i16::MAX - 1);
@@ -210,21 +210,21 @@ fn without_epochs_left_the_producer_goes_on_under_another_id() {
     let next = world.end(last, Ending::Commit, NEW).unwrap();
     assert_eq!(next, at(1_002, 0));
     assert_eq!(world.mark(), [(at(1_001, i16::MAX), Ending::Commit, vec![0])]);
-    assert_eq!(world.end(last, Ending::Commit, NEW), Ok(next), "asked again: the same answer");
+    assert_eq!(world.end(last, Ending::Commit, NEW), Ok(next), "a retry gets the same response");
     let last = world.worn_to(i16::MAX - 1);
     assert_eq!(world.init(Some(last)), Ok(at(1_003, 0)));
-    assert_eq!(world.init(Some(last)), Ok(at(1_003, 0)), "asked again: the same answer");
+    assert_eq!(world.init(Some(last)), Ok(at(1_003, 0)), "a retry gets the same response");
     world.worn_to(i16::MAX - 1);
     world.add(at(1_003, i16::MAX - 1), 0, NEW);
     assert_eq!(world.init(None), Err(ErrorCode::ConcurrentTransactions));
     assert_eq!(world.mark(), [(at(1_003, i16::MAX), Ending::Abort, vec![0])]);
     let late = world.end(at(1_003, i16::MAX - 1), Ending::Abort, NEW);
-    assert_eq!(late, Err(ErrorCode::ProducerFenced), "no epoch would fence who goes on with the last one");
+    assert_eq!(late, Err(ErrorCode::ProducerFenced), "a producer with the maximum epoch could not be fenced");
     assert_eq!(world.init(None), Ok(at(1_004, 0)));
 }
 
 #[test]
-fn the_producer_that_an_end_returned_is_told_to_retry_until_the_markers_are_written() {
+fn new_epoch_must_retry_until_the_markers_are_written() {
     for (epoch, fails_over) in [(7, false), (i16::MAX - 1, false), (i16::MAX - 1, true)] {
         let mut world = World::new();
         world.init(None).unwrap();
@@ -248,7 +248,7 @@ fn the_producer_that_an_end_returned_is_told_to_retry_until_the_markers_are_writ
 }
 
 #[test]
-fn what_takes_too_long_is_aborted_and_its_producer_may_go_on() {
+fn timed_out_transaction_is_aborted_and_its_producer_can_recover() {
     let mut world = World::new();
     let producer = world.init(None).unwrap();
     world.add(producer, 0, NEW);
@@ -261,7 +261,7 @@ fn what_takes_too_long_is_aborted_and_its_producer_may_go_on() {
 }
 
 #[test]
-fn a_coordinator_that_takes_over_finishes_what_was_decided() {
+fn new_coordinator_completes_prepared_transactions() {
     let mut world = World::new();
     let producer = world.init(None).unwrap();
     world.add(producer, 0, NEW);
@@ -274,7 +274,7 @@ fn a_coordinator_that_takes_over_finishes_what_was_decided() {
 }
 
 #[test]
-fn ids_that_nobody_uses_are_forgotten() {
+fn unused_transactional_ids_expire() {
     let mut world = World::new();
     let producer = world.init(None).unwrap();
     world.pass(6 * 24 * 3_600_000);
@@ -285,7 +285,7 @@ fn ids_that_nobody_uses_are_forgotten() {
 }
 
 #[test]
-fn a_leader_is_told_which_partitions_belong_to_a_transaction() {
+fn verifies_partitions_of_a_transaction() {
     let mut world = World::new();
     let producer = world.init(None).unwrap();
     world.add(producer, 2, OLD);
@@ -296,7 +296,7 @@ fn a_leader_is_told_which_partitions_belong_to_a_transaction() {
 }
 
 #[test]
-fn while_a_write_is_under_way_nothing_else_is_decided_and_a_failed_one_never_was() {
+fn pending_write_blocks_transitions_and_failed_write_has_no_effect() {
     let mut world = World::new();
     let producer = world.init(None).unwrap();
     let add = AddPartitions { id: ID.into(), producer, partitions: vec![("orders".into(), 0)], level: NEW };
@@ -311,7 +311,7 @@ fn while_a_write_is_under_way_nothing_else_is_decided_and_a_failed_one_never_was
 }
 
 #[test]
-fn timeouts_have_bounds() {
+fn rejects_invalid_timeouts() {
     let mut world = World::new();
     for timeout_ms in [0, -1, 900_001] {
         let init = Init { id: ID.into(), timeout_ms, expected: None, unused: None };

@@ -1,4 +1,4 @@
-//! One transactional id, and how it moves from state to state (`TransactionMetadata`).
+//! State and transitions of one transactional ID (`TransactionMetadata`).
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -6,46 +6,47 @@ use std::sync::Arc;
 use super::command::Producer;
 use logbus_model::{ErrorCode, PartitionId, ProducerEpoch, ProducerId, TimestampMs};
 
-/// The last epoch that a producer is given; the one behind it is left to fence it.
+/// Highest epoch given to a producer. The one above it is reserved for fencing.
 const LAST_EPOCH: i16 = i16::MAX - 1;
 
 /// A partition that a transaction writes to.
 pub type Partition = (Arc<str>, PartitionId);
 
-/// How a transaction ends.
+/// Result of a transaction.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Ending {
-    /// Readers of committed records are given what it wrote.
+    /// The records become visible to `read_committed` consumers.
     Commit,
-    /// They are not.
+    /// The records stay hidden from `read_committed` consumers.
     Abort,
 }
 
-/// `transaction.version`, as a client follows it.
+/// The `transaction.version` that a client uses.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Level(pub i16);
 
 impl Level {
-    /// Whether each end takes the producer to another epoch (KIP-890), so that nothing late belongs to the next transaction.
+    /// Returns whether every EndTxn bumps the producer epoch (KIP-890), so that late requests cannot affect the next
+    /// transaction.
     pub const fn ends_epochs(self) -> bool {
         self.0 >= 2
     }
 }
 
-/// Where a transactional id stands, with the numbers of `__transaction_state`.
+/// Transaction state, with the codes used in `__transaction_state`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Status {
-    /// No transaction since the producer began.
+    /// No transaction since the producer was initialized.
     Empty = 0,
-    /// One is open.
+    /// A transaction is open.
     Ongoing = 1,
-    /// It is committed, and markers are being written.
+    /// The transaction is committed, and markers are being written.
     PrepareCommit = 2,
-    /// It is aborted, and markers are being written.
+    /// The transaction is aborted, and markers are being written.
     PrepareAbort = 3,
-    /// The last one was committed.
+    /// The last transaction was committed.
     CompleteCommit = 4,
-    /// The last one was aborted.
+    /// The last transaction was aborted.
     CompleteAbort = 5,
 }
 
@@ -59,12 +60,12 @@ impl Status {
         Status::CompleteAbort,
     ];
 
-    /// The state with this number.
+    /// Returns the state for a code.
     pub fn from_code(code: i8) -> Option<Status> {
         Status::ALL.into_iter().find(|status| *status as i8 == code)
     }
 
-    /// Its name in answers.
+    /// Returns the name used in responses.
     pub const fn name(self) -> &'static str {
         match self {
             Status::Empty => "Empty",
@@ -76,12 +77,12 @@ impl Status {
         }
     }
 
-    /// Whether a state has this name, be it one that only Kafka's coordinators know.
+    /// Returns whether `name` is a valid state, including those that only Kafka's coordinator uses.
     pub fn is_name(name: &str) -> bool {
         Status::ALL.iter().any(|status| status.name() == name) || ["Dead", "PrepareEpochFence"].contains(&name)
     }
 
-    /// The end that is being marked.
+    /// Returns the result whose markers are being written, if any.
     pub const fn marking(self) -> Option<Ending> {
         match self {
             Status::PrepareCommit => Some(Ending::Commit),
@@ -90,7 +91,7 @@ impl Status {
         }
     }
 
-    /// How the last transaction ended, if nothing began since.
+    /// Returns the result of the last transaction, unless a new one has started.
     const fn ended(self) -> Option<Ending> {
         match self {
             Status::CompleteCommit => Some(Ending::Commit),
@@ -100,33 +101,33 @@ impl Status {
     }
 }
 
-/// What is known of a transactional id. All but `last_epoch` is in the log.
+/// State of a transactional ID. All fields except `last_epoch` are persisted.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Transaction {
-    /// Whose it is.
+    /// Current producer ID and epoch.
     pub producer: Producer,
-    /// The producer id before this one.
+    /// Previous producer ID.
     pub previous_id: ProducerId,
-    /// The producer id that the end under way leads to, as this one has no epochs left.
+    /// Producer ID to use after the pending EndTxn, if the current one has exhausted its epochs.
     pub next_id: ProducerId,
-    /// The epoch that the producer had when it asked for the one that it has: it may ask again.
+    /// The epoch before the last bump, which identifies a retry.
     pub last_epoch: ProducerEpoch,
-    /// After which time without an end its transactions are aborted.
+    /// Transaction timeout.
     pub timeout_ms: i32,
-    /// Where it stands.
+    /// Transaction state.
     pub status: Status,
-    /// What the transaction writes to.
+    /// Partitions in the transaction.
     pub partitions: BTreeSet<Partition>,
-    /// When the transaction began.
+    /// Start time of the transaction.
     pub started: TimestampMs,
-    /// When anything changed.
+    /// Time of the last update.
     pub updated: TimestampMs,
-    /// How the client that moved it last speaks of transactions.
+    /// Transaction version of the client that made the last transition.
     pub level: Level,
 }
 
 impl Transaction {
-    /// A transactional id that nobody used before.
+    /// Creates the state for a new transactional ID.
     pub(super) fn new(id: ProducerId, timeout_ms: i32, now: TimestampMs) -> Transaction {
         Transaction {
             producer: Producer { id, epoch: ProducerEpoch(0) },
@@ -142,23 +143,23 @@ impl Transaction {
         }
     }
 
-    /// Whether there is no epoch left for another instance of the producer.
+    /// Returns whether no epoch is left for another producer instance.
     pub(super) fn is_worn_out(&self) -> bool {
         self.producer.epoch.0 >= LAST_EPOCH
     }
 
-    /// Whether the next instance needs another producer id. One that asks again for an epoch that it was given does not.
+    /// Returns whether the next instance needs a new producer ID. A retry of an earlier epoch bump does not.
     pub(super) fn needs_id(&self, expected: Option<ProducerEpoch>) -> bool {
         let asks_again = expected == Some(self.last_epoch) && expected != Some(self.producer.epoch);
         self.is_worn_out() && !(asks_again && self.producer.epoch.0 <= LAST_EPOCH)
     }
 
-    /// Whether who asks may be the producer of this id: the one of today, or the one of before that never learnt of its new id.
+    /// Returns whether the requester has the current producer ID, or the previous one because it missed the rotation.
     pub(super) fn knows(&self, asking: Producer) -> bool {
         asking.id == self.producer.id || (asking.id == self.previous_id && asking.epoch.0 >= LAST_EPOCH)
     }
 
-    /// Another instance of the producer begins, or the same one after an error.
+    /// Bumps the epoch for a new producer instance, or for the same one after an error.
     pub(super) fn begun_again(
         &self,
         expected: Option<ProducerEpoch>,
@@ -169,7 +170,7 @@ impl Transaction {
         let (epoch, last_epoch) = match expected {
             None => (self.epoch_after(), ProducerEpoch::NONE),
             Some(expected) if expected == current => (self.epoch_after(), current),
-            // The answer to its first question was lost.
+            // A retry: the response to the first request was lost.
             Some(expected) if expected == self.last_epoch => (current, self.last_epoch),
             Some(_) => return Err(ErrorCode::ProducerFenced),
         };
@@ -177,7 +178,7 @@ impl Transaction {
         Ok(Transaction { producer, last_epoch, ..self.emptied(timeout_ms, now) })
     }
 
-    /// The producer goes on under another id, as this one has no epochs left.
+    /// Switches to a new producer ID, because the epochs are exhausted.
     pub(super) fn renamed(
         &self,
         id: ProducerId,
@@ -208,7 +209,7 @@ impl Transaction {
         }
     }
 
-    /// Partitions join the transaction, which begins with the first.
+    /// Adds partitions, starting a transaction if none is open.
     pub(super) fn grown(&self, added: Vec<Partition>, level: Level, now: TimestampMs) -> Transaction {
         let mut grown = Transaction { previous_id: self.producer.id, updated: now, level, ..self.clone() };
         if self.status != Status::Ongoing {
@@ -218,7 +219,7 @@ impl Transaction {
         grown
     }
 
-    /// The transaction ends. `next_id` is where the producer goes on, if this epoch was its id's last.
+    /// Prepares a commit or abort. `next_id` is the next producer ID if the epochs are exhausted.
     pub(super) fn ending(&self, ending: Ending, level: Level, next_id: ProducerId, now: TimestampMs) -> Transaction {
         let (epoch, last_epoch) = match level.ends_epochs() {
             true => (self.epoch_after(), self.producer.epoch),
@@ -227,8 +228,8 @@ impl Transaction {
         Transaction { last_epoch, level, next_id, ..self.prepared(ending, epoch, now) }
     }
 
-    /// The transaction is aborted without its producer, which is fenced by it. One of a cluster where ends take producers to
-    /// another epoch may ask for that and go on.
+    /// Prepares an abort that fences the producer. With `transaction.version` 2, the producer can request the new epoch
+    /// and continue.
     pub(super) fn fenced(&self, level: Level, now: TimestampMs) -> Transaction {
         let last_epoch = if level.ends_epochs() { self.producer.epoch } else { ProducerEpoch::NONE };
         Transaction { last_epoch, level, ..self.prepared(Ending::Abort, self.epoch_after(), now) }
@@ -243,14 +244,14 @@ impl Transaction {
             producer: Producer { epoch, ..self.producer },
             previous_id: self.producer.id,
             status,
-            // An abort without a transaction begins and ends one.
+            // An abort without an open transaction starts and ends an empty one.
             started: if self.status == Status::Ongoing { self.started } else { now },
             updated: now,
             ..self.clone()
         }
     }
 
-    /// All markers are written.
+    /// Completes the transaction after all markers are written.
     pub(super) fn completed(&self, now: TimestampMs) -> Transaction {
         let status = match self.status {
             Status::PrepareCommit => Status::CompleteCommit,
@@ -267,7 +268,7 @@ impl Transaction {
         }
     }
 
-    /// Who the producer is once the end under way is complete.
+    /// Returns the producer ID and epoch that apply once the pending EndTxn completes.
     pub(super) fn after_the_end(&self) -> Producer {
         match self.next_id {
             ProducerId::NONE => self.producer,
@@ -285,14 +286,14 @@ impl Transaction {
         ProducerEpoch(self.producer.epoch.0.saturating_add(1))
     }
 
-    /// Whether an EndTxn is one that was answered before, and the answer lost: the end took the producer to the next epoch.
+    /// Returns whether an EndTxn is a retry of one that already bumped the epoch.
     fn has_ended_for(&self, asking: Producer) -> bool {
         let next_epoch = asking.id == self.producer.id && self.producer.epoch.0 == asking.epoch.0.saturating_add(1);
         let next_id = asking.id == self.previous_id && asking.epoch.0 == LAST_EPOCH && self.producer.epoch.0 == 0;
         next_epoch || next_id
     }
 
-    /// What becomes of an EndTxn.
+    /// Validates an EndTxn.
     pub(super) fn judge_end(&self, asking: Producer, ending: Ending, level: Level) -> EndVerdict {
         if level.ends_epochs() && self.awaits_markers(asking) {
             return EndVerdict::Refused(ErrorCode::ConcurrentTransactions);
@@ -300,7 +301,8 @@ impl Transaction {
         if level.ends_epochs() { self.judge_end_of_epoch(asking, ending) } else { self.judge_plain_end(asking, ending) }
     }
 
-    /// Of a client whose epoch outlives its transactions: a late request cannot be told from one of the next transaction.
+    /// Validates an EndTxn from a client that keeps its epoch across transactions. A late request is indistinguishable
+    /// from one for the next transaction.
     fn judge_plain_end(&self, asking: Producer, ending: Ending) -> EndVerdict {
         if asking.id != self.producer.id {
             return EndVerdict::Refused(ErrorCode::InvalidProducerIdMapping);
@@ -332,12 +334,12 @@ impl Transaction {
         match self.status {
             Status::Ongoing => EndVerdict::Ends,
             status if status.marking() == Some(ending) => EndVerdict::Refused(ErrorCode::ConcurrentTransactions),
-            // No epoch is left that would fence whoever goes on with this one.
+            // No epoch is left to fence a producer that continues with this one.
             status if is_again && status.ended().is_some() && self.producer.epoch.0 > LAST_EPOCH => {
                 EndVerdict::Refused(ErrorCode::ProducerFenced)
             }
             status if is_again && status.ended() == Some(ending) => EndVerdict::Ended,
-            // Nothing was written, and what may be on its way to a partition is fenced by the next epoch.
+            // No transaction is open. The epoch bump fences any writes still in flight.
             Status::Empty | Status::CompleteCommit | Status::CompleteAbort if !is_again && ending == Ending::Abort => {
                 EndVerdict::Ends
             }
@@ -346,13 +348,13 @@ impl Transaction {
     }
 }
 
-/// What becomes of an EndTxn.
+/// Result of validating an EndTxn.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum EndVerdict {
-    /// It ends a transaction, be it an empty one.
+    /// The request ends a transaction, which may be empty.
     Ends,
-    /// It did so before.
+    /// The request is a retry of a completed EndTxn.
     Ended,
-    /// It changes nothing.
+    /// The request is rejected.
     Refused(ErrorCode),
 }

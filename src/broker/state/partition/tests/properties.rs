@@ -1,26 +1,26 @@
-//! The rules of leading, under events in any order.
+//! Property tests for partition leadership under arbitrary event orders.
 
 use super::*;
 
-/// What can happen to a leader of three replicas.
+/// An event for the leader of three replicas.
 #[derive(Clone, Debug)]
 enum Event {
     Append,
-    /// A follower fetches and appends what it gets.
+    /// A follower fetches and appends the records.
     Fetch(usize),
-    /// Time goes by, and the leader looks for those that lag.
+    /// Time passes, and the leader checks for lagging followers.
     Shrink(i64),
-    /// The controller takes the proposal that is under way; its answer comes, or is lost.
+    /// The controller handles the pending proposal. The response arrives or is lost.
     Decide {
         answered: bool,
     },
-    /// The controller refuses it for good, or its answer was none.
+    /// The request is rejected or times out.
     Refuse(ErrorCode),
-    /// The controller fences a follower and takes it out.
+    /// The controller fences a follower and removes it from the ISR.
     Fence(usize),
-    /// It is back.
+    /// The controller unfences a follower.
     Unfence(usize),
-    /// The leader hears the controller's last word.
+    /// The leader receives the latest metadata.
     Tell,
 }
 
@@ -41,10 +41,10 @@ fn event() -> impl Strategy<Value = Event> {
     ]
 }
 
-/// A leader, its followers' logs, and a controller that decides by versions.
+/// A leader, its followers' logs, and a controller that checks partition epochs.
 struct World {
     state: PartitionState,
-    /// The controller's word.
+    /// The controller's current assignment.
     word: Assignment,
     log_end: i64,
     follower_ends: [i64; 2],
@@ -90,7 +90,7 @@ impl World {
             }
             Event::Refuse(code) => {
                 let Some(proposal) = self.under_way.clone() else { return };
-                // Only what the controller has not done may it say it did not do.
+                // The controller can only reject a change that it has not applied.
                 if proposal.partition_epoch == self.word.partition_epoch
                     && self.state.altered(&proposal, &AlterOutcome::Refused(code)) != Altered::Retry
                 {
@@ -130,9 +130,9 @@ impl World {
 proptest! {
     #![proptest_config(ProptestConfig { failure_persistence: None, ..ProptestConfig::default() })]
 
-    /// Whoever the controller may elect has everything that was ever committed, whatever answers are lost or late.
+    /// Every electable replica has all committed records, even if responses are lost or late.
     #[test]
-    fn every_replica_in_the_controllers_in_sync_set_has_all_that_is_committed(
+    fn every_isr_member_has_all_committed_records(
         events in proptest::collection::vec(event(), 1..120)
     ) {
         let mut world = World::new();
@@ -143,14 +143,15 @@ proptest! {
             prop_assert!(before <= high_watermark && high_watermark.get() <= world.log_end);
             for id in world.word.isr.iter().filter(|id| id.get() != 1) {
                 let end = world.follower_ends[id.get() as usize - 2];
-                prop_assert!(high_watermark.get() <= end, "{event:?}: broker {id} ends at {end}, committed is {high_watermark}");
+                prop_assert!(high_watermark.get() <= end, "{event:?}: broker {id} ends at {end}, but the high watermark is {high_watermark}");
             }
         }
     }
 
-    /// Once everything is told and everyone fetches, everyone is in sync and everything committed.
+    /// Once the metadata has propagated and all followers fetch, all replicas are in sync and all records are
+    /// committed.
     #[test]
-    fn in_quiet_times_all_replicas_come_to_be_in_sync(events in proptest::collection::vec(event(), 0..60)) {
+    fn all_replicas_eventually_join_the_isr(events in proptest::collection::vec(event(), 0..60)) {
         let mut world = World::new();
         events.into_iter().for_each(|event| world.happen(event));
         for event in [Event::Unfence(0), Event::Unfence(1), Event::Tell] {

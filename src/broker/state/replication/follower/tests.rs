@@ -1,4 +1,4 @@
-//! Logs that part and find together again, by the scripts of KIP-101 and KIP-279, and by chance.
+//! Log divergence tests: the scenarios of KIP-101 and KIP-279, and random histories.
 
 use proptest::prelude::*;
 
@@ -7,12 +7,12 @@ use super::*;
 const NOW: TimestampMs = TimestampMs(1_000);
 const BACKOFF: i64 = 1_000;
 
-/// A log as far as replication sees it: the epoch and a name of every record, from `start` on.
+/// Model of a log: the epoch and an ID of every record from `start` on.
 #[derive(Clone, Debug, Default, PartialEq)]
 struct MemLog {
     start: i64,
     records: Vec<(i32, u32)>,
-    /// Where terms begin, also those without a record.
+    /// Start offsets of the leader epochs, including empty ones.
     epochs: Vec<(i32, i64)>,
 }
 
@@ -21,7 +21,7 @@ impl MemLog {
         self.start + self.records.len() as i64
     }
 
-    /// What `LeaderEpochFileCache.assign` does.
+    /// Mirrors `LeaderEpochFileCache.assign`.
     fn note(&mut self, epoch: i32, start: i64) {
         if self.epochs.last().is_none_or(|(latest, _)| *latest != epoch) {
             self.epochs.retain(|(e, s)| *e < epoch && *s < start);
@@ -61,7 +61,7 @@ impl MemLog {
         self.epochs.iter_mut().for_each(|(_, s)| *s = (*s).max(start));
     }
 
-    /// How a leader answers a fetch: records behind the position, an error, or where the logs part.
+    /// Serves a fetch as a leader, returning records, an error or a diverging epoch.
     fn serve(&self, position: &Position) -> (FetchAnswer, &[(i32, u32)]) {
         let answer = |error, diverging| FetchAnswer { error, diverging };
         if position.last_epoch != LeaderEpoch::NONE {
@@ -134,7 +134,7 @@ impl Follows {
         self.state.truncated(&self.log);
     }
 
-    /// Asks a leader once. Whether anything was wanted.
+    /// Sends one request to the leader. Returns `false` if none was due.
     fn ask(&mut self, leader: &MemLog, now: TimestampMs) -> bool {
         let (action, records) = match self.state.wants(now) {
             None => return false,
@@ -153,14 +153,14 @@ impl Follows {
         true
     }
 
-    /// Asks until it has what the leader has.
+    /// Fetches until the follower has caught up.
     fn catch_up(&mut self, leader: &MemLog) {
         for round in 0.. {
             self.ask(leader, NOW + round * BACKOFF);
             if self.log.end() == leader.end() && self.log.latest_epoch() == leader.latest_epoch() {
                 return;
             }
-            assert!(round < 100, "{:?} does not come to {leader:?}", self.log);
+            assert!(round < 100, "{:?} does not converge to {leader:?}", self.log);
         }
     }
 
@@ -170,47 +170,47 @@ impl Follows {
     }
 }
 
-/// KIP-101, first scenario: cutting to the high watermark would lose a record that the next leader has acknowledged.
+/// KIP-101, scenario 1: truncating to the high watermark would lose a record that the next leader has acknowledged.
 #[test]
-fn a_follower_that_comes_back_keeps_what_it_has_whatever_its_high_watermark() {
+fn restarted_follower_does_not_truncate_to_high_watermark() {
     let mut b = Follows::new(0, MemLog::of(&[(0, 1), (0, 2)]));
     assert_eq!(b.position(), (0, 2, 0));
     b.catch_up(&MemLog::of(&[(0, 1), (0, 2)]));
     assert!(b.cuts.is_empty());
 }
 
-/// KIP-101, second scenario: two brokers lost power, and each came back as leader with a record of its own.
+/// KIP-101, scenario 2: two brokers lost power, and each wrote a different record as leader.
 #[test]
-fn logs_of_one_length_with_records_of_different_terms_are_brought_together() {
+fn reconciles_equal_length_logs_with_different_epochs() {
     let leader = MemLog::of(&[(0, 1), (1, 3)]);
     let mut a = Follows::new(1, MemLog::of(&[(0, 1), (0, 2)]));
     a.catch_up(&leader);
     assert_eq!((&a.log, a.cuts), (&leader, vec![1]));
 }
 
-/// KIP-279: the leader answers with a term that the follower never saw.
+/// KIP-279: the leader returns an epoch that the follower never had.
 #[test]
-fn terms_that_only_one_side_knows_take_another_question_each() {
+fn each_unknown_epoch_takes_another_fetch() {
     let leader = MemLog::of(&[(0, 0), (0, 1), (2, 2), (2, 3), (4, 4)]);
     let mut follower = Follows::new(4, MemLog::of(&[(0, 0), (1, 11), (1, 12), (3, 13)]));
     follower.catch_up(&leader);
     assert_eq!(follower.log, leader);
-    assert_eq!(follower.cuts, [3, 1], "first what is of term 3, then what is of term 1");
+    assert_eq!(follower.cuts, [3, 1], "truncates epoch 3, then epoch 1");
 }
 
 #[test]
-fn a_term_in_which_a_follower_led_and_wrote_nothing_is_forgotten() {
+fn drops_an_empty_leader_epoch() {
     let mut log = MemLog::of(&[(0, 1), (0, 2)]);
     log.note(1, 2);
     let leader = MemLog::of(&[(0, 1), (0, 2), (2, 3)]);
     let mut follower = Follows::new(2, log);
     assert_eq!(follower.position(), (2, 2, 1));
     follower.catch_up(&leader);
-    assert_eq!((&follower.log, follower.cuts), (&leader, vec![2]), "no record was cut");
+    assert_eq!((&follower.log, follower.cuts), (&leader, vec![2]), "no record was truncated");
 }
 
 #[test]
-fn a_follower_that_ends_before_the_leader_begins_starts_over_there() {
+fn follower_behind_the_log_start_restarts_there() {
     let mut leader = MemLog::of(&[(0, 0), (0, 1), (1, 2), (1, 3)]);
     leader.delete_below(3);
     for records in [&[][..], &[(0, 0)]] {
@@ -221,7 +221,7 @@ fn a_follower_that_ends_before_the_leader_begins_starts_over_there() {
 }
 
 #[test]
-fn a_follower_ahead_of_its_leader_after_an_unclean_election_is_cut_to_its_end() {
+fn follower_ahead_after_unclean_election_truncates() {
     let mut leader = MemLog::of(&[(0, 0), (0, 1)]);
     let mut follower = Follows::new(3, MemLog::of(&[(0, 0), (0, 1), (0, 2), (0, 3)]));
     follower.ask(&leader, NOW);
@@ -232,7 +232,7 @@ fn a_follower_ahead_of_its_leader_after_an_unclean_election_is_cut_to_its_end() 
 }
 
 #[test]
-fn a_leader_that_knows_none_of_the_terms_is_asked_where_it_ends_and_begins() {
+fn lists_offsets_if_the_leader_knows_no_epoch() {
     let mut follower = Follows::new(5, MemLog::of(&[(4, 0), (4, 1)]));
     let leader = MemLog::of(&[(1, 7)]);
     follower.ask(&leader, NOW);
@@ -242,7 +242,7 @@ fn a_leader_that_knows_none_of_the_terms_is_asked_where_it_ends_and_begins() {
 }
 
 #[test]
-fn an_answer_to_a_position_that_is_left_does_nothing() {
+fn ignores_response_for_a_stale_position() {
     let log = MemLog::of(&[(0, 0)]);
     let mut state = FollowerState::new(LeaderEpoch(2), &log);
     let good = FetchAnswer { error: ErrorCode::None, diverging: None };
@@ -256,7 +256,11 @@ fn an_answer_to_a_position_that_is_left_does_nothing() {
     }
     assert_eq!(state.answered(&here, &good, &log, NOW, BACKOFF), Action::Append);
     state.delay(NOW, BACKOFF);
-    assert_eq!(state.answered(&here, &good, &log, NOW, BACKOFF), Action::Nothing, "it came after it was given up");
+    assert_eq!(
+        state.answered(&here, &good, &log, NOW, BACKOFF),
+        Action::Nothing,
+        "the response arrived after the timeout"
+    );
 }
 
 fn refuse(state: &mut FollowerState, error: ErrorCode, now: TimestampMs) {
@@ -266,7 +270,7 @@ fn refuse(state: &mut FollowerState, error: ErrorCode, now: TimestampMs) {
 }
 
 #[test]
-fn an_error_makes_a_follower_come_again_later_and_a_newer_term_makes_it_wait_for_the_controller() {
+fn backs_off_on_errors_and_stops_when_fenced() {
     for error in [ErrorCode::KafkaStorageError, ErrorCode::UnknownServerError, ErrorCode::InconsistentTopicId] {
         let mut state = FollowerState::new(LeaderEpoch(2), &MemLog::default());
         refuse(&mut state, error, NOW);
@@ -279,7 +283,7 @@ fn an_error_makes_a_follower_come_again_later_and_a_newer_term_makes_it_wait_for
 }
 
 #[test]
-fn a_leader_that_has_not_heard_of_its_term_is_asked_again_soon_and_then_less_often() {
+fn backs_off_exponentially_until_the_leader_is_ready() {
     for error in [ErrorCode::UnknownLeaderEpoch, ErrorCode::NotLeaderOrFollower, ErrorCode::UnknownTopicId] {
         let mut state = FollowerState::new(LeaderEpoch(2), &MemLog::default());
         let mut now = NOW;
@@ -298,7 +302,7 @@ fn a_leader_that_has_not_heard_of_its_term_is_asked_again_soon_and_then_less_oft
 }
 
 #[test]
-fn damaged_records_are_fetched_again_and_a_failed_disk_ends_it() {
+fn refetches_corrupt_records_and_stops_on_storage_error() {
     let log = MemLog::default();
     let mut state = FollowerState::new(LeaderEpoch(2), &log);
     state.append_failed(AppendFailure::Records, NOW, BACKOFF);
@@ -307,18 +311,18 @@ fn damaged_records_are_fetched_again_and_a_failed_disk_ends_it() {
     assert!(state.is_stopped());
 }
 
-/// KAFKA-18723: a lost its lead in term 1 while it answered b, and took over what c wrote in term 2.
+/// KAFKA-18723: broker a lost leadership of epoch 1 while responding to b, and replicated what c wrote in epoch 2.
 #[test]
-fn records_that_a_successor_wrote_into_the_leaders_file_do_not_hide_where_the_logs_part() {
+fn batches_from_a_later_epoch_do_not_hide_divergence() {
     let mut b = Follows::new(1, MemLog::of(&[(0, 0), (1, 1)]));
     let c = MemLog::of(&[(0, 0), (2, 12), (2, 13), (2, 14)]);
-    let Some(Want::Records(position)) = b.state.wants(NOW) else { panic!("it fetches") };
+    let Some(Want::Records(position)) = b.state.wants(NOW) else { panic!("expected a fetch") };
     let good = FetchAnswer { error: ErrorCode::None, diverging: None };
     let action = b.state.answered(&position, &good, &b.log, NOW, BACKOFF);
     let read_late = &c.records[2..];
     let taken = b.state.of_this_term(read_late.iter().map(|(epoch, _)| LeaderEpoch(*epoch)));
     b.carry_out(action, &read_late[..taken]);
-    assert_eq!(b.log.end(), Offset(2), "nothing was taken");
+    assert_eq!(b.log.end(), Offset(2), "nothing was appended");
     let taken = |epochs: &[i32]| b.state.of_this_term(epochs.iter().map(|epoch| LeaderEpoch(*epoch)));
     assert_eq!((taken(&[1, 1, 2]), taken(&[0, 1]), taken(&[1, 0])), (2, 0, 1), "c may have had older records, too");
     let mut b = Follows::new(2, b.log);
@@ -326,7 +330,7 @@ fn records_that_a_successor_wrote_into_the_leaders_file_do_not_hide_where_the_lo
     assert_eq!(b.log, c);
 }
 
-/// A history of one partition: terms with the records of each. Logs are made of it as elections make them.
+/// Generates two logs of one partition from a random sequence of elections and appends.
 fn history() -> impl Strategy<Value = (MemLog, MemLog)> {
     let turn = (0..2usize, 0..4usize, any::<bool>());
     (proptest::collection::vec(turn, 1..12), 0..3usize).prop_map(|(turns, common)| {
@@ -346,7 +350,7 @@ fn history() -> impl Strategy<Value = (MemLog, MemLog)> {
             }
         }
         let [a, b] = logs;
-        // The leader of the next term begins it.
+        // The new leader starts its epoch.
         let mut leader = a;
         leader.note(100, leader.end_offset());
         leader.append(100, 1_000);
@@ -357,14 +361,13 @@ fn history() -> impl Strategy<Value = (MemLog, MemLog)> {
 proptest! {
     #![proptest_config(ProptestConfig { failure_persistence: None, ..ProptestConfig::default() })]
 
-    /// Two logs of one history, however they parted: the follower ends with its leader's, and what they had in common
-    /// is never cut.
+    /// However two logs diverged, the follower converges to the leader's log and never truncates their common prefix.
     #[test]
     fn a_follower_always_ends_with_its_leaders_log((leader, log) in history()) {
         let common = leader.records.iter().zip(&log.records).take_while(|(a, b)| a == b).count();
         let mut follower = Follows::new(100, log);
         follower.catch_up(&leader);
         prop_assert_eq!(&follower.log.records, &leader.records);
-        prop_assert!(follower.cuts.iter().all(|to| *to >= common as i64), "{:?} of {} in common", follower.cuts, common);
+        prop_assert!(follower.cuts.iter().all(|to| *to >= common as i64), "truncated to {:?}, but the common prefix has length {}", follower.cuts, common);
     }
 }
