@@ -21,7 +21,7 @@ pub enum HistoryError {
         source: io::Error,
     },
     /// A line is not an event.
-    #[error("line {line} is not an event in the history format: {source}")]
+    #[error("line {line} is not an event of a history: {source}")]
     Parse {
         /// The line.
         line: usize,
