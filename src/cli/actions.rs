@@ -6,7 +6,7 @@ use serde::Serialize;
 use super::error::{CliError, Exit};
 use super::output::{Output, say};
 use super::table::Table;
-use super::terminal::cell;
+use logbus_cli_common::terminal::cell;
 
 /// What became of one thing.
 #[derive(Debug, Serialize)]

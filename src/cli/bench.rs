@@ -18,7 +18,7 @@ use indicatif::{ProgressBar, ProgressStyle};
 use super::connect::Connect;
 use super::error::{CliError, Exit};
 use super::human;
-use super::terminal::takes_bars;
+use logbus_cli_common::terminal::takes_bars;
 use logbus_client::Cluster;
 use logbus_ops::bench::{Percentiles, Progress, Spent};
 use logbus_wire::compression::{Codec, Compression};

@@ -14,8 +14,8 @@ use std::ffi::OsString;
 use std::io::Write as _;
 use std::process::ExitCode;
 
-use crate::kafka::{self, Grammar};
 use line::{Asked, Values};
+use logbus_kafka_tools::{self as kafka, Grammar};
 
 /// The word that leads here.
 pub const NAME: &str = "complete";
@@ -140,7 +140,7 @@ mod tests {
     fn every_kafka_named_tool_completes_its_options() {
         // The shell scripts of these two pass words on, and have no table of them.
         let bare = ["kafka-server-stop", "zookeeper-shell"];
-        for name in crate::kafka::names().filter(|name| !bare.contains(name)) {
+        for name in logbus_kafka_tools::names().filter(|name| !bare.contains(name)) {
             assert!(!values(&format!("{name}.sh --")).is_empty(), "{name}");
         }
     }

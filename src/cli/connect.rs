@@ -9,8 +9,8 @@ use std::time::Duration;
 use clap::Args;
 
 use super::error::CliError;
-use super::run_future::run_future;
 use super::{human, note, progress, proof};
+use logbus_cli_common::run_future::run_future;
 use logbus_client::{ClientConfig, Cluster, Properties, parse_bootstrap};
 use logbus_machine::profiles::Profiles;
 use logbus_model::{shell_quoted, shell_word};

@@ -7,7 +7,6 @@ use std::io::{BufWriter, IsTerminal as _, Write};
 use std::time::{Duration, Instant};
 
 use format::Formatter;
-pub(crate) use format::document;
 
 use super::connect::{Connect, block_on};
 use super::error::{CliError, Exit};

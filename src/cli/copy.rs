@@ -12,7 +12,7 @@ use super::error::{CliError, Exit};
 use super::human;
 use super::output::Output;
 use super::table::Table;
-use super::terminal::takes_bars;
+use logbus_cli_common::terminal::takes_bars;
 use logbus_client::{
     ClientConfig, ClientError, Cluster, Guard, ProducerConfig, Properties, StartAt, Topics, parse_bootstrap,
 };

@@ -2,7 +2,7 @@
 //! their segments, both in other forms on request; sums of who wrote; and indexes made anew.
 
 mod error;
-pub(crate) mod lines;
+mod lines;
 mod pieces;
 mod progress;
 mod rebuild;
@@ -21,11 +21,11 @@ use self::error::{ShowError, plain_words, tell};
 use super::error::{CliError, Exit};
 use super::human;
 use super::output::Output;
-use super::terminal::Shown;
-use crate::kafka::grammar::jopt;
-use crate::kafka::grammar::usage::{Stop, Streams};
-use crate::kafka::node::dump_log::{OPTIONS, dump_files};
+use logbus_cli_common::terminal::Shown;
 use logbus_java_regex::JavaRegex;
+use logbus_kafka_tools::grammar::jopt;
+use logbus_kafka_tools::grammar::usage::{Stop, Streams};
+use logbus_kafka_tools::node::dump_log::{OPTIONS, dump_files};
 use logbus_model::TimestampMs;
 use logbus_offline::dump::{Decoder, Filter, KeyMatch, Plain, cores, expand, in_order, partitions};
 
@@ -348,7 +348,7 @@ impl DumpLog {
         } else if self.cluster_metadata_decoder {
             Decode::Metadata
         } else if self.decode == Decode::Auto {
-            match lines::partition_of(path).rsplit_once('-').map(|(topic, _)| topic) {
+            match logbus_cli_common::dump_json::partition_of(path).rsplit_once('-').map(|(topic, _)| topic) {
                 Some("__consumer_offsets") => Decode::Offsets,
                 Some("__transaction_state") => Decode::Transactions,
                 Some("__share_group_state") => Decode::ShareState,

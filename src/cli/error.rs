@@ -4,54 +4,13 @@ use std::io;
 use std::path::Path;
 use std::process::ExitCode;
 
-use super::terminal::line_for_err;
+use logbus_cli_common::terminal::line_for_err;
 use logbus_client::ClientError;
 use logbus_client::text_file::how_to_save;
 use logbus_model::ErrorCode;
 use logbus_ops::OpsError;
 
-/// How a command ended; scripts rely on the numbers.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[repr(u8)]
-pub enum Exit {
-    /// Done.
-    Done = 0,
-    /// Refused or failed.
-    Failed = 1,
-    /// The command line makes no sense.
-    Usage = 2,
-    /// The cluster was not reached, or did not answer in time.
-    Unreachable = 3,
-    /// Some of it was done.
-    Partly = 4,
-    /// The condition asked about does not hold.
-    ConditionFails = 5,
-}
-
-impl Exit {
-    /// How a command ended of which so many of all parts were refused.
-    pub const fn after(refused: usize, all: usize) -> Exit {
-        match refused {
-            0 => Exit::Done,
-            n if n == all => Exit::Failed,
-            _ => Exit::Partly,
-        }
-    }
-}
-
-impl Exit {
-    /// This one where something is wrong already, else the other.
-    #[must_use]
-    pub const fn or(self, other: Exit) -> Exit {
-        if matches!(self, Exit::Done) { other } else { self }
-    }
-}
-
-impl From<Exit> for ExitCode {
-    fn from(exit: Exit) -> ExitCode {
-        ExitCode::from(exit as u8)
-    }
-}
+pub use logbus_cli_common::Exit;
 
 /// Why a command did not do what it was asked.
 #[derive(Debug)]

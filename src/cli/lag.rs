@@ -10,7 +10,7 @@ use super::human;
 use super::output::Listing;
 use super::partial_answer::PartialAnswer;
 use super::table::Table;
-use super::terminal::cell;
+use logbus_cli_common::terminal::cell;
 use logbus_model::{SortRows as _, SuggestedCommand};
 use logbus_ops::lag::{self, Lags, TopicLag, Verdict};
 

@@ -7,7 +7,7 @@ use std::io::Write as _;
 
 use parking_lot::Mutex;
 
-use super::terminal;
+use logbus_cli_common::terminal;
 use logbus_client::Properties;
 
 /// Writes a line to stderr, and does not mind when nobody reads it.

@@ -12,7 +12,8 @@ use serde_json::Value;
 
 use super::error::CliError;
 use super::table::Table;
-use super::{human, terminal, watch, yaml};
+use super::{human, watch, yaml};
+use logbus_cli_common::terminal;
 use logbus_model::SortRows as _;
 
 /// The form of an answer.

@@ -5,8 +5,9 @@ use std::time::{Duration, Instant};
 
 use super::connect::{Connect, block_on};
 use super::error::{CliError, Exit};
-use super::lines::LineTooLong;
-use super::{human, lines, note};
+use super::{human, note};
+use logbus_cli_common::lines;
+use logbus_cli_common::lines::LineTooLong;
 use logbus_client::{Cluster, Producer, ProducerConfig, ProducerRecord};
 
 /// A line's key and value; `None` is null.
@@ -130,7 +131,8 @@ impl Args {
         sent: &mut Sent,
     ) -> Result<(), CliError> {
         let file = self.file.as_deref();
-        let mut input = lines::read(file, max_request_size)?;
+        let mut input = lines::read(file, max_request_size)
+            .map_err(|e| CliError::file("open", file.unwrap_or(std::path::Path::new("stdin")), &e))?;
         let headers: Vec<(&[u8], Option<&[u8]>)> =
             self.headers.iter().map(|(k, v)| (k.as_bytes(), Some(v.as_bytes()))).collect();
         let mut all_text = true;

@@ -6,7 +6,8 @@ use std::time::Duration;
 
 use indicatif::{ProgressBar, ProgressStyle};
 
-use super::{terminal, watch};
+use super::watch;
+use logbus_cli_common::terminal;
 
 /// What is answered within this time needs no line.
 const A_MOMENT: Duration = Duration::from_millis(300);

@@ -4,7 +4,7 @@ use std::borrow::Cow;
 
 use comfy_table::{Cell, CellAlignment, Table as Grid, presets};
 
-use super::terminal;
+use logbus_cli_common::terminal;
 use logbus_ops::csv::{self, Quotes};
 
 /// Which side of its column a value keeps to.

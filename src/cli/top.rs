@@ -12,10 +12,11 @@ use serde::Serialize;
 
 use crate::connect::Connect;
 use crate::error::{CliError, Exit};
+use crate::human;
 use crate::output::Output;
 use crate::partitions::carry_out;
 use crate::table::Table;
-use crate::{human, terminal};
+use logbus_cli_common::terminal;
 use logbus_client::{ClientError, Cluster};
 use logbus_model::SuggestedCommand;
 use logbus_ops::quorum::Quorum;

@@ -8,7 +8,7 @@ use super::connect::{Connect, block_on};
 use super::error::{CliError, Exit};
 use super::human;
 use super::output::say;
-use super::terminal::{line_for_err, takes_bars};
+use logbus_cli_common::terminal::{line_for_err, takes_bars};
 use logbus_client::Cluster;
 use logbus_ops::OpsError;
 use logbus_ops::wait::{self, Condition};

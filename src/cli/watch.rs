@@ -8,7 +8,8 @@ use std::time::{Duration, Instant};
 use parking_lot::Mutex;
 
 use super::error::{CliError, Exit};
-use super::{human, terminal};
+use super::human;
+use logbus_cli_common::terminal;
 use logbus_model::TimestampMs;
 
 /// The id of the option in the command table.

@@ -5,7 +5,7 @@ use std::io::IsTerminal as _;
 use tracing_subscriber::EnvFilter;
 
 use super::LogFormat;
-use crate::terminal::Shown;
+use logbus_cli_common::terminal::Shown;
 
 /// Events to show unless `LOGBUS_LOG` says otherwise. The consensus engine's own chatter is for its developers.
 const DEFAULT_FILTER: &str = "info,openraft=error";

@@ -2,8 +2,8 @@
 
 use super::Candidate;
 use super::line::{Asked, Live, Values};
-use crate::kafka::grammar::argparse::{Argument, Parser, Takes};
-use crate::kafka::grammar::commands::Command;
+use logbus_kafka_tools::grammar::argparse::{Argument, Parser, Takes};
+use logbus_kafka_tools::grammar::commands::Command;
 use logbus_model::SortRows as _;
 
 /// Finds what a line asks for; the tool's name is the first of at least two words.
@@ -73,7 +73,7 @@ fn take_value(asked: &mut Asked, argument: &Argument) {
 mod tests {
     use super::super::{candidates, line::split};
     use super::*;
-    use crate::kafka::{Grammar, find as tool};
+    use logbus_kafka_tools::{Grammar, find as tool};
 
     fn at(line: &str) -> Asked {
         let words = split(line);

@@ -81,7 +81,7 @@ end
 
 /// The script of a shell.
 pub fn script(shell: Shell) -> String {
-    let tools: Vec<&str> = crate::kafka::names().collect();
+    let tools: Vec<&str> = logbus_kafka_tools::names().collect();
     let scripts: Vec<String> = tools.iter().map(|tool| format!("{tool}.sh")).collect();
     let text = match shell {
         Shell::Bash => BASH,

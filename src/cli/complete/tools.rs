@@ -2,7 +2,7 @@
 
 use super::Candidate;
 use super::line::{Asked, Live, Values};
-use crate::kafka::grammar::jopt::{Arg, Opt};
+use logbus_kafka_tools::grammar::jopt::{Arg, Opt};
 use logbus_model::SortRows as _;
 
 /// Finds what a line asks for; the tool's name is the first of at least two words.
@@ -62,7 +62,7 @@ mod tests {
 
     fn at(line: &str) -> Asked {
         let words = split(line);
-        asked(crate::kafka::find(&words[0]).unwrap().options(), &words)
+        asked(logbus_kafka_tools::find(&words[0]).unwrap().options(), &words)
     }
 
     #[test]

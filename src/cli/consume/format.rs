@@ -2,9 +2,8 @@
 
 use std::io::{self, Write};
 
-use serde_json::{Map, Value, json};
-
 use crate::human;
+use logbus_cli_common::record_json::document;
 use logbus_wire::batch::Record;
 
 /// A form of output for records.
@@ -147,37 +146,6 @@ fn write_field(field: Field, topic: &str, partition: i32, record: &Record<'_>, o
                 out.write_all(header.value.unwrap_or_default())?;
             }
             Ok(())
-        }
-    }
-}
-
-/// Text stays text; bytes that are not UTF-8 are shown in hexadecimal, and say so.
-pub(crate) fn document(topic: &str, partition: i32, record: &Record<'_>) -> Value {
-    let mut object = Map::new();
-    object.insert("topic".into(), json!(topic));
-    object.insert("partition".into(), json!(partition));
-    object.insert("offset".into(), json!(record.offset.0));
-    object.insert("time".into(), json!(human::rfc3339(record.timestamp.0)));
-    object.insert("timestamp".into(), json!(record.timestamp.0));
-    put(&mut object, "key", record.key);
-    put(&mut object, "value", record.value);
-    let headers = record.headers.map(|header| {
-        let mut one = Map::new();
-        one.insert("name".into(), json!(String::from_utf8_lossy(header.key)));
-        put(&mut one, "value", header.value);
-        Value::Object(one)
-    });
-    object.insert("headers".into(), Value::Array(headers.collect()));
-    Value::Object(object)
-}
-
-fn put(object: &mut Map<String, Value>, name: &str, bytes: Option<&[u8]>) {
-    match bytes.map(std::str::from_utf8) {
-        None => drop(object.insert(name.into(), Value::Null)),
-        Some(Ok(text)) => drop(object.insert(name.into(), json!(text))),
-        Some(Err(_)) => {
-            let hex: String = bytes.unwrap_or_default().iter().map(|b| format!("{b:02x}")).collect();
-            object.insert(format!("{name}_hex"), json!(hex));
         }
     }
 }

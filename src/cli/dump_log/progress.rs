@@ -4,7 +4,7 @@ use std::io::{self, Write};
 
 use indicatif::{ProgressBar, ProgressStyle};
 
-use crate::terminal::takes_bars;
+use logbus_cli_common::terminal::takes_bars;
 
 /// Bytes from which on a person wants to see that something happens.
 const WORTH_A_BAR: u64 = 256 << 20;

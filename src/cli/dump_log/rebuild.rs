@@ -4,11 +4,11 @@ use std::io::Write;
 use std::path::PathBuf;
 
 use super::ShowError;
-use super::lines::partition_of;
 use super::progress::Progress;
 use crate::human;
 use crate::output::Output;
 use crate::table::Table;
+use logbus_cli_common::dump_json::partition_of;
 use logbus_offline::dump::{cores, in_order, segments};
 use logbus_offline::reindex::{Index, lock, reindex};
 

@@ -6,11 +6,11 @@ use std::path::PathBuf;
 use serde::Serialize;
 
 use super::ShowError;
-use super::lines::partition_of;
 use super::progress::Progress;
 use crate::human;
 use crate::output::Output;
 use crate::table::Table;
+use logbus_cli_common::dump_json::partition_of;
 use logbus_model::SuggestedCommand;
 use logbus_offline::dump::{DumpError, Fault, SegmentSummary, cores, in_order, segments};
 

@@ -7,12 +7,12 @@ use clap::ValueEnum;
 use serde::Serialize;
 
 use super::ShowError;
-use super::lines::partition_of;
 use super::progress::Progress;
 use super::segments::signed;
 use crate::human;
 use crate::output::Output;
 use crate::table::Table;
+use logbus_cli_common::dump_json::partition_of;
 use logbus_model::SortRows as _;
 use logbus_offline::dump::{
     Activity, DumpError, Filter, ProducerActivity, TransactionActivity, TransactionEnd, cores, in_order,

@@ -8,7 +8,7 @@ use crate::human;
 use crate::output::Listing;
 use crate::partial_answer::PartialAnswer;
 use crate::table::Table;
-use crate::terminal::cell;
+use logbus_cli_common::terminal::cell;
 use logbus_ops::OpsError;
 use logbus_ops::groups::{self, DescribedGroup, PartitionLag};
 use logbus_ops::lag::Verdict;

@@ -2,16 +2,16 @@
 
 use std::io;
 
-use crate::kafka::cluster::Failure;
-use crate::kafka::grammar::jopt::OptionError;
-use crate::kafka::grammar::usage::Stop;
+use crate::cluster::Failure;
+use crate::grammar::jopt::OptionError;
+use crate::grammar::usage::Stop;
 
 /// What Java's futures wrap a failure into.
-pub(in crate::kafka) const EXECUTION: &str = "java.util.concurrent.ExecutionException";
+pub(crate) const EXECUTION: &str = "java.util.concurrent.ExecutionException";
 /// What the tools wrap that into in some places.
-pub(in crate::kafka) const RUNTIME: &str = "java.lang.RuntimeException";
+pub(crate) const RUNTIME: &str = "java.lang.RuntimeException";
 
-pub(in crate::kafka) enum ActionError {
+pub(crate) enum ActionError {
     /// The exception that reaches the tool's own handler.
     Failed(Failure),
     Stop(Stop),
@@ -37,6 +37,6 @@ impl From<OptionError> for ActionError {
 }
 
 /// What makes no sense is told with the table of options.
-pub(in crate::kafka) fn misused(message: impl Into<String>) -> ActionError {
+pub(crate) fn misused(message: impl Into<String>) -> ActionError {
     ActionError::Stop(Stop::Usage(message.into()))
 }

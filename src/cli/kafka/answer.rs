@@ -2,7 +2,7 @@
 //! tells the truth for `LOGBUS_STRICT=1`. Neither touches the command line; `docs/kafka-tools.md` describes both.
 //!
 //! A tool prints as Kafka's does, and tells here what it found ([`row`]), did ([`did`]) and missed ([`missing`]). What a
-//! cluster refuses is told by [`crate::kafka::cluster::Failure`], what is wrong with the command line by the parsers. Nothing
+//! cluster refuses is told by [`crate::cluster::Failure`], what is wrong with the command line by the parsers. Nothing
 //! is kept while no tool runs, so that code shared with native commands may tell, too.
 //! The parsers tell it of wrong words, and it reads how a tool stopped.
 
@@ -13,9 +13,9 @@ use std::io::{self, BufWriter, Write};
 use serde::Serialize;
 use serde_json::{Map, Value, json};
 
-use crate::Exit;
-use crate::kafka::Tool;
-use crate::kafka::grammar::usage::Stop;
+use crate::Tool;
+use crate::grammar::usage::Stop;
+use logbus_cli_common::Exit;
 
 /// The version of every document; raised when a field changes its meaning or goes away.
 const SCHEMA: u32 = 1;
@@ -403,7 +403,7 @@ mod tests {
     const JSON: Mode = Mode { json: true, strict: true };
 
     fn after(tool: &str, work: impl FnOnce()) {
-        begin(crate::kafka::find(tool).unwrap(), JSON);
+        begin(crate::find(tool).unwrap(), JSON);
         work();
     }
 
@@ -492,7 +492,7 @@ mod tests {
 
     #[test]
     fn nothing_is_kept_for_who_answers_as_kafka_does() {
-        begin(crate::kafka::find("kafka-topics").unwrap(), Mode::default());
+        begin(crate::find("kafka-topics").unwrap(), Mode::default());
         row("topics", || -> Value { unreachable!("nobody asked for it") });
         missing("x");
         assert_eq!((super::code(0, None), is_json()), (0, false));

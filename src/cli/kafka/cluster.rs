@@ -14,11 +14,11 @@ use std::net::ToSocketAddrs;
 use std::path::Path;
 use std::time::Instant;
 
-use crate::kafka::answer;
-use crate::kafka::grammar::jopt::Options;
-use crate::kafka::grammar::usage::{Stop, Streams, log4j};
-use crate::kafka::java::millis;
-use crate::run_future::run_future;
+use crate::answer;
+use crate::grammar::jopt::Options;
+use crate::grammar::usage::{Stop, Streams, log4j};
+use crate::java::millis;
+use logbus_cli_common::run_future::run_future;
 use logbus_client::security::{SaslFailure, TlsFailure};
 use logbus_client::text_file::{how_to_save, reason};
 use logbus_client::{ClientConfig, ClientError, Cluster, ConsumerConfig, Properties, Topics, parse_bootstrap};

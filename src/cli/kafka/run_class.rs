@@ -43,7 +43,7 @@ mod tests {
     fn every_tool_can_be_called_by_its_class() {
         // `kafka-metadata` is another name of the metadata shell, and a script alone stops brokers.
         let by_name_alone = ["kafka-metadata", "kafka-server-stop"];
-        for tool in crate::kafka::tools().filter(|tool| !by_name_alone.contains(&tool.name)) {
+        for tool in crate::tools().filter(|tool| !by_name_alone.contains(&tool.name)) {
             assert_eq!(tool.classes.first().and_then(|class| tool_of(class)), Some(tool.name));
         }
     }

@@ -10,15 +10,15 @@ use std::io::{self, Write};
 use serde_json::Value;
 use tokio::signal::unix::{Signal, SignalKind, signal};
 
-use crate::kafka::answer;
-use crate::kafka::cluster::load;
-use crate::kafka::grammar::argparse::{Namespace, Parser, Refused};
-use crate::kafka::grammar::usage::{Stop, Streams};
-use crate::kafka::java::millis;
+use crate::answer;
+use crate::cluster::load;
+use crate::grammar::argparse::{Namespace, Parser, Refused};
+use crate::grammar::usage::{Stop, Streams};
+use crate::java::millis;
 use logbus_client::Properties;
 
 /// Parses a tool's words; no words at all print the help, and end well.
-pub(in crate::kafka) fn parse(parser: &Parser, args: &[String], streams: &mut Streams<'_>) -> Result<Namespace, Stop> {
+pub(crate) fn parse(parser: &Parser, args: &[String], streams: &mut Streams<'_>) -> Result<Namespace, Stop> {
     if args.is_empty() {
         streams.out.write_all(parser.help().as_bytes())?;
         return Err(Stop::Exit(0));
@@ -35,7 +35,7 @@ pub(in crate::kafka) fn parse(parser: &Parser, args: &[String], streams: &mut St
 }
 
 /// What stderr gets when the command line was refused.
-pub(in crate::kafka) fn refused(parser: &Parser, message: &str, unknown: Option<&str>) -> Stop {
+pub(crate) fn refused(parser: &Parser, message: &str, unknown: Option<&str>) -> Stop {
     Stop::Failure(parser.error(message, unknown).trim_end().to_owned())
 }
 
@@ -43,7 +43,7 @@ pub(in crate::kafka) fn refused(parser: &Parser, message: &str, unknown: Option<
 ///
 /// # Errors
 /// When both names are given, or the file cannot be read.
-pub(in crate::kafka) fn file_settings(
+pub(crate) fn file_settings(
     parser: &Parser,
     options: &Namespace,
     old: &str,
@@ -69,17 +69,17 @@ pub(in crate::kafka) fn file_settings(
 
 /// An object of JSON whose fields stay in their order.
 #[derive(Debug, Default)]
-pub(in crate::kafka) struct Object(String);
+pub(crate) struct Object(String);
 
 impl Object {
     /// One more field.
-    pub(in crate::kafka) fn with(mut self, key: &str, value: impl Into<Value>) -> Object {
+    pub(crate) fn with(mut self, key: &str, value: impl Into<Value>) -> Object {
         self.add(key, &value.into().to_string());
         self
     }
 
     /// One more field, a list of objects.
-    pub(in crate::kafka) fn with_all(mut self, key: &str, values: impl IntoIterator<Item = Object>) -> Object {
+    pub(crate) fn with_all(mut self, key: &str, values: impl IntoIterator<Item = Object>) -> Object {
         let values: Vec<String> = values.into_iter().map(|object| object.to_string()).collect();
         self.add(key, &format!("[{}]", values.join(",")));
         self
@@ -100,7 +100,7 @@ impl fmt::Display for Object {
 }
 
 /// One line of JSON: the time, the name, and the rest.
-pub(in crate::kafka) fn event(out: &mut dyn Write, name: &str, rest: Object) -> io::Result<()> {
+pub(crate) fn event(out: &mut dyn Write, name: &str, rest: Object) -> io::Result<()> {
     let mut line = Object::default().with("timestamp", millis()).with("name", name);
     if !rest.0.is_empty() {
         line.0.push(',');
@@ -110,26 +110,26 @@ pub(in crate::kafka) fn event(out: &mut dyn Write, name: &str, rest: Object) -> 
 }
 
 /// Prints a line of JSON, which is the same in every form of the answer.
-pub(in crate::kafka) fn print(out: &mut dyn Write, line: &str) -> io::Result<()> {
+pub(crate) fn print(out: &mut dyn Write, line: &str) -> io::Result<()> {
     answer::event(line)?;
     writeln!(out, "{line}")?;
     out.flush()
 }
 
 /// SIGTERM and SIGINT, and the exit codes that a JVM ends with on them.
-pub(in crate::kafka) struct Told {
+pub(crate) struct Told {
     terminate: Signal,
     interrupt: Signal,
 }
 
 impl Told {
     /// Listens from now on.
-    pub(in crate::kafka) fn listen() -> io::Result<Told> {
+    pub(crate) fn listen() -> io::Result<Told> {
         Ok(Told { terminate: signal(SignalKind::terminate())?, interrupt: signal(SignalKind::interrupt())? })
     }
 
     /// Waits for one of them.
-    pub(in crate::kafka) async fn stopped(&mut self) -> u8 {
+    pub(crate) async fn stopped(&mut self) -> u8 {
         tokio::select! {
             _ = self.terminate.recv() => answer::TERMINATED,
             _ = self.interrupt.recv() => answer::INTERRUPTED,

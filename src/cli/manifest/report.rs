@@ -8,7 +8,7 @@ use crate::configs::impact;
 use crate::error::CliError;
 use crate::output::{Output, say};
 use crate::table::Table;
-use crate::terminal;
+use logbus_cli_common::terminal;
 use logbus_ops::configs::ResourceType;
 use logbus_ops::configs::impact::{Effective, Impact, RecordsAtRisk, ValueChange};
 use logbus_ops::manifest::{Action, Change, Kind};

@@ -7,8 +7,8 @@ use serde_json::{Map, Value};
 
 use crate::error::{CliError, Exit};
 use crate::output::{Format, Output, say};
-use crate::prompt::converse;
-use crate::terminal::Shown;
+use logbus_cli_common::prompt::converse;
+use logbus_cli_common::terminal::Shown;
 use logbus_offline::metadata_tree::{Node, Reply, Shell, components, load};
 
 /// Walk the state that a metadata log or snapshot holds, without a broker

@@ -7,8 +7,9 @@ use std::time::Duration;
 
 use super::Form;
 use crate::error::{CliError, Exit};
+use crate::human;
 use crate::output::{print_json, say};
-use crate::{human, lines};
+use logbus_cli_common::lines;
 use logbus_sim::check::{Report, check, check_unsynced};
 use logbus_sim::history::{History, HistoryError};
 

@@ -5,7 +5,7 @@ use crate::connect::Connect;
 use crate::error::{CliError, Exit};
 use crate::human;
 use crate::output::Output;
-use crate::terminal::cell;
+use logbus_cli_common::terminal::cell;
 use logbus_client::{At, ClientError, Cluster};
 use logbus_model::{ErrorCode, TimestampMs};
 use logbus_ops::transactions::{self, AbortSpec, Described, Owner};

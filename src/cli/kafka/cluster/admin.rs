@@ -1,9 +1,9 @@
 //! What the argparse tools share that speak to a cluster: from which side, and how their failures are printed.
 
-use crate::kafka::cluster::{Failure, client_config, load};
-use crate::kafka::grammar::argparse::{Argument, Type};
-use crate::kafka::grammar::commands::Line;
-use crate::kafka::grammar::usage::Stop;
+use crate::cluster::{Failure, client_config, load};
+use crate::grammar::argparse::{Argument, Type};
+use crate::grammar::commands::Line;
+use crate::grammar::usage::Stop;
 use logbus_client::{Cluster, Properties};
 use logbus_ops::OpsError;
 use logbus_ops::cluster::Side;
@@ -49,10 +49,7 @@ pub fn reach(line: &Line) -> Result<Reached, Failure> {
 ///
 /// # Errors
 /// As [`reach`].
-pub fn reach_with(
-    options: &crate::kafka::grammar::argparse::Namespace,
-    file: Option<&str>,
-) -> Result<Reached, Failure> {
+pub fn reach_with(options: &crate::grammar::argparse::Namespace, file: Option<&str>) -> Result<Reached, Failure> {
     let properties = match file {
         Some(file) => load(file)?,
         None => Properties::default(),

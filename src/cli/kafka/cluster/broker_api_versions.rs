@@ -5,19 +5,19 @@ use std::io::{self, Write};
 
 use serde_json::json;
 
-use crate::kafka::answer as told;
-use crate::kafka::cluster::{Failure, block_on, connect};
-use crate::kafka::grammar::jopt::{Opt, Type, parse};
-use crate::kafka::grammar::options;
-use crate::kafka::grammar::usage::{HELP, Stop, Streams, VERSION, help_or_version, require};
-use crate::kafka::tool::{Grammar, Tool};
+use crate::answer as told;
+use crate::cluster::{Failure, block_on, connect};
+use crate::grammar::jopt::{Opt, Type, parse};
+use crate::grammar::options;
+use crate::grammar::usage::{HELP, Stop, Streams, VERSION, help_or_version, require};
+use crate::tool::{Grammar, Tool};
 use logbus_client::parse_bootstrap;
 use logbus_ops::brokers::{self, BrokerApis};
 use logbus_ops::cluster::Side;
 use logbus_wire::api::ApiKey;
 
 /// `kafka-broker-api-versions`.
-pub(in crate::kafka) const TOOL: Tool = Tool {
+pub(crate) const TOOL: Tool = Tool {
     name: "kafka-broker-api-versions",
     classes: &["org.apache.kafka.tools.BrokerApiVersionsCommand", "kafka.admin.BrokerApiVersionsCommand"],
     grammar: Grammar::Jopt(OPTIONS),

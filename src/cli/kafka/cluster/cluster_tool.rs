@@ -4,21 +4,21 @@ use std::io::Write;
 
 use serde_json::json;
 
-use crate::kafka::answer;
-use crate::kafka::cluster::admin::{Reached, reach_with, thrown};
-use crate::kafka::cluster::block_on;
-use crate::kafka::cluster::broker_api_versions;
-use crate::kafka::grammar::argparse::{Argument, Group, Parser, Type};
-use crate::kafka::grammar::commands::{Command, Commands, Line};
-use crate::kafka::grammar::usage::{Stop, Streams};
-use crate::kafka::tool::{Grammar, Tool};
+use crate::answer;
+use crate::cluster::admin::{Reached, reach_with, thrown};
+use crate::cluster::block_on;
+use crate::cluster::broker_api_versions;
+use crate::grammar::argparse::{Argument, Group, Parser, Type};
+use crate::grammar::commands::{Command, Commands, Line};
+use crate::grammar::usage::{Stop, Streams};
+use crate::tool::{Grammar, Tool};
 use logbus_client::ClientError;
 use logbus_model::ErrorCode;
 use logbus_ops::cluster::{self, Nodes, Side};
 use logbus_ops::{OpsError, brokers};
 
 /// `kafka-cluster`.
-pub(in crate::kafka) const TOOL: Tool = Tool {
+pub(crate) const TOOL: Tool = Tool {
     name: "kafka-cluster",
     classes: &["org.apache.kafka.tools.ClusterTool", "kafka.tools.ClusterTool"],
     grammar: Grammar::Commands(&COMMANDS),
@@ -54,7 +54,7 @@ const CONFIG: Argument = Argument::one(
 const COMMAND: Parser =
     Parser { prog: PROG, description: "", arguments: &[], group: Group::Required, before: &[], after: &[] };
 
-pub(in crate::kafka) const COMMANDS: Commands = Commands {
+pub(crate) const COMMANDS: Commands = Commands {
     parser: Parser {
         prog: PROG,
         description: "The Kafka cluster tool.",

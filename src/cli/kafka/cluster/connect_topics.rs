@@ -1,18 +1,18 @@
 //! `connect-internal-topics.sh` (`org.apache.kafka.tools.ConnectInternalTopics`): the three topics that the workers of a
 //! Kafka Connect cluster share, made before any of them starts (KIP-1209).
 
-use crate::kafka::answer;
-use crate::kafka::cluster::{Failure, block_on, client_config, properties_of};
-use crate::kafka::grammar::argparse::{Argument, Group, Parser, Type};
-use crate::kafka::grammar::commands::{Command, Commands};
-use crate::kafka::grammar::usage::{Stop, Streams};
-use crate::kafka::tool::{Grammar, Tool};
+use crate::answer;
+use crate::cluster::{Failure, block_on, client_config, properties_of};
+use crate::grammar::argparse::{Argument, Group, Parser, Type};
+use crate::grammar::commands::{Command, Commands};
+use crate::grammar::usage::{Stop, Streams};
+use crate::tool::{Grammar, Tool};
 use logbus_client::{Cluster, Properties};
 use logbus_model::ErrorCode;
 use logbus_ops::topics::{self, NewTopic};
 
 /// `connect-internal-topics`.
-pub(in crate::kafka) const TOOL: Tool = Tool {
+pub(crate) const TOOL: Tool = Tool {
     name: "connect-internal-topics",
     classes: &["org.apache.kafka.tools.ConnectInternalTopics"],
     grammar: Grammar::Commands(&COMMANDS),
@@ -24,7 +24,7 @@ pub(in crate::kafka) const TOOL: Tool = Tool {
 
 const PROG: &str = "connect-internal-topics";
 
-pub(in crate::kafka) const COMMANDS: Commands = Commands {
+pub(crate) const COMMANDS: Commands = Commands {
     parser: Parser {
         prog: PROG,
         description: "Manage internal topics required by Kafka Connect clusters (config, status, and offset topics).",

@@ -5,19 +5,19 @@ use std::io::Write;
 
 use serde_json::{Value, json};
 
-use crate::kafka::answer;
-use crate::kafka::cluster::admin::{CONTROLLER, SERVER, reach, thrown};
-use crate::kafka::cluster::block_on;
-use crate::kafka::grammar::argparse::{Argument, Group, Namespace, Parser, Type};
-use crate::kafka::grammar::commands::{Command, Commands, Declined, Line};
-use crate::kafka::grammar::usage::{Stop, Streams};
-use crate::kafka::tool::{Grammar, Tool};
+use crate::answer;
+use crate::cluster::admin::{CONTROLLER, SERVER, reach, thrown};
+use crate::cluster::block_on;
+use crate::grammar::argparse::{Argument, Group, Namespace, Parser, Type};
+use crate::grammar::commands::{Command, Commands, Declined, Line};
+use crate::grammar::usage::{Stop, Streams};
+use crate::tool::{Grammar, Tool};
 use logbus_ops::features::{
     self, Features, LATEST_METADATA_VERSION, METADATA_VERSION, NEWEST_METADATA_VERSION, UpgradeType, level_text,
 };
 
 /// `kafka-features`.
-pub(in crate::kafka) const TOOL: Tool = Tool {
+pub(crate) const TOOL: Tool = Tool {
     name: "kafka-features",
     classes: &["org.apache.kafka.tools.FeatureCommand", "kafka.admin.FeatureCommand"],
     grammar: Grammar::Commands(&COMMANDS),
@@ -42,12 +42,11 @@ const METADATA: Argument =
     Argument::one(&["--metadata"], Type::String, "METADATA", "DEPRECATED: the level of metadata.version, 3.3-IV3.");
 const UNSAFE: Argument = Argument::switch(&["--unsafe"], "Also where metadata may be lost by it.");
 const DRY_RUN: Argument = Argument::switch(&["--dry-run"], "Check it, and do nothing.");
-pub(in crate::kafka) const VERSION_MAPPING_HELP: &str =
+pub(crate) const VERSION_MAPPING_HELP: &str =
     "Show the levels of all features that go with a release; with the newest stable one if none is named";
-pub(in crate::kafka) const DEPENDENCIES_HELP: &str =
-    "Show which features a level of a feature needs; may be given several";
+pub(crate) const DEPENDENCIES_HELP: &str = "Show which features a level of a feature needs; may be given several";
 
-pub(in crate::kafka) const COMMANDS: Commands = Commands {
+pub(crate) const COMMANDS: Commands = Commands {
     parser: Parser {
         prog: PROG,
         description: "This tool manages feature flags in Kafka.",
@@ -173,7 +172,7 @@ fn table(features: &Features) -> String {
 ///
 /// # Errors
 /// When there is no such release.
-pub(in crate::kafka) fn version_mapping(release: Option<&str>, out: &mut dyn Write) -> Result<(), Stop> {
+pub(crate) fn version_mapping(release: Option<&str>, out: &mut dyn Write) -> Result<(), Stop> {
     let (level, name) = match release {
         Some(release) => (level_of_release(release).map_err(Stop::Failure)?, release),
         None => (LATEST_METADATA_VERSION, features::metadata_version_name(LATEST_METADATA_VERSION).unwrap_or_default()),
@@ -199,7 +198,7 @@ fn level_of_release(release: &str) -> Result<i16, String> {
 ///
 /// # Errors
 /// A word that is no `feature=level`, an unknown feature or level.
-pub(in crate::kafka) fn dependencies<'a>(
+pub(crate) fn dependencies<'a>(
     words: impl Iterator<Item = &'a str>,
     parse: fn(&str) -> Result<(String, i16), String>,
     out: &mut dyn Write,

@@ -3,14 +3,14 @@
 use std::io::Write;
 use std::path::Path;
 
-use crate::kafka::answer;
-use crate::kafka::cluster::admin::{CONTROLLER, Reached, SERVER, reach, tabbed, thrown};
-use crate::kafka::cluster::{Failure, block_on};
-use crate::kafka::grammar::argparse::{Argument, Group, Namespace, Parser, Type};
-use crate::kafka::grammar::commands::{Command, Commands};
-use crate::kafka::grammar::usage::{Stop, Streams};
-use crate::kafka::java::millis;
-use crate::kafka::tool::{Grammar, Tool};
+use crate::answer;
+use crate::cluster::admin::{CONTROLLER, Reached, SERVER, reach, tabbed, thrown};
+use crate::cluster::{Failure, block_on};
+use crate::grammar::argparse::{Argument, Group, Namespace, Parser, Type};
+use crate::grammar::commands::{Command, Commands};
+use crate::grammar::usage::{Stop, Streams};
+use crate::java::millis;
+use crate::tool::{Grammar, Tool};
 use logbus_client::Cluster;
 use logbus_model::Uuid;
 use logbus_ops::OpsError;
@@ -18,7 +18,7 @@ use logbus_ops::cluster::{self, Side};
 use logbus_ops::quorum::{self, Quorum, Replica};
 
 /// `kafka-metadata-quorum`.
-pub(in crate::kafka) const TOOL: Tool = Tool {
+pub(crate) const TOOL: Tool = Tool {
     name: "kafka-metadata-quorum",
     classes: &["org.apache.kafka.tools.MetadataQuorumCommand", "kafka.admin.MetadataQuorumCommand"],
     grammar: Grammar::Commands(&COMMANDS),
@@ -31,7 +31,7 @@ pub(in crate::kafka) const TOOL: Tool = Tool {
 const PROG: &str = "kafka-metadata-quorum";
 const DRY_RUN: Argument = Argument::switch(&["--dry-run"], "Say what would be done, and do nothing.");
 
-pub(in crate::kafka) const COMMANDS: Commands = Commands {
+pub(crate) const COMMANDS: Commands = Commands {
     parser: Parser {
         prog: PROG,
         description: "This tool describes the KRaft metadata quorum and changes its voters.",

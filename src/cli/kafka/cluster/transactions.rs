@@ -4,22 +4,22 @@ mod commands;
 
 use std::io::Write;
 
-pub(in crate::kafka) use self::commands::COMMANDS;
-use crate::kafka::answer;
-use crate::kafka::cluster::admin::{reach, tabbed};
-use crate::kafka::cluster::{Failure, block_on, is_awaited};
-use crate::kafka::grammar::argparse::Namespace;
-use crate::kafka::grammar::commands::Line;
-use crate::kafka::grammar::usage::{KAFKA_COMMIT, KAFKA_VERSION, Stop, Streams};
-use crate::kafka::java::{hash_map_order_of_longs, millis};
-use crate::kafka::tool::{Grammar, Tool};
+pub(crate) use self::commands::COMMANDS;
+use crate::answer;
+use crate::cluster::admin::{reach, tabbed};
+use crate::cluster::{Failure, block_on, is_awaited};
+use crate::grammar::argparse::Namespace;
+use crate::grammar::commands::Line;
+use crate::grammar::usage::{KAFKA_COMMIT, KAFKA_VERSION, Stop, Streams};
+use crate::java::{hash_map_order_of_longs, millis};
+use crate::tool::{Grammar, Tool};
 use logbus_client::{At, ClientError, Cluster};
 use logbus_model::ErrorCode;
 use logbus_ops::OpsError;
 use logbus_ops::transactions::{self, AbortSpec, Hanging, ListFilter};
 
 /// `kafka-transactions`.
-pub(in crate::kafka) const TOOL: Tool = Tool {
+pub(crate) const TOOL: Tool = Tool {
     name: "kafka-transactions",
     classes: &["org.apache.kafka.tools.TransactionsCommand"],
     grammar: Grammar::Commands(&COMMANDS),
@@ -153,7 +153,7 @@ async fn describe(cluster: &Cluster, id: &str, out: &mut dyn Write) -> Result<()
         "TopicPartitions",
     ];
     let mut partitions: Vec<At> = t.partitions;
-    crate::kafka::java::partition_map_order(&mut partitions, |at| at);
+    crate::java::partition_map_order(&mut partitions, |at| at);
     let partitions: Vec<String> = partitions.iter().map(|(topic, partition)| format!("{topic}-{partition}")).collect();
     let row = [
         t.coordinator.to_string(),
@@ -393,7 +393,7 @@ async fn terminate(cluster: &Cluster, id: &str) -> Result<(), Stop> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::kafka::grammar::commands::Declined;
+    use crate::grammar::commands::Declined;
 
     fn parsed(line: &str) -> Result<Line, Declined> {
         COMMANDS.parse(&line.split_whitespace().map(str::to_owned).collect::<Vec<_>>())

@@ -3,23 +3,23 @@
 use std::io;
 use std::time::{Duration, Instant};
 
-use crate::kafka::answer;
-use crate::kafka::cluster::{Failure, block_on, load, resolved, subscribed};
-use crate::kafka::console::formatter::Formatter;
-use crate::kafka::console::options as reading;
-use crate::kafka::grammar::jopt::{Opt, OptionError, Options, Type, parse};
-use crate::kafka::grammar::options;
-use crate::kafka::grammar::usage::{
+use crate::answer;
+use crate::cluster::{Failure, block_on, load, resolved, subscribed};
+use crate::console::formatter::Formatter;
+use crate::console::options as reading;
+use crate::grammar::jopt::{Opt, OptionError, Options, Type, parse};
+use crate::grammar::options;
+use crate::grammar::usage::{
     HELP, Stop, Streams, VERSION, exactly_one_of, help_or_version, key_values, log4j, name_in_use_old_first, require,
 };
-use crate::kafka::tool::{Grammar, Tool};
+use crate::tool::{Grammar, Tool};
 use logbus_client::{Cluster, Consumer, ConsumerConfig, Properties, StartAt};
 use logbus_java_regex::{JavaRegex, SyntaxError};
 use logbus_ops::OpsError;
 use logbus_wire::batch::{TimestampType, batches};
 
 /// `kafka-console-consumer`.
-pub(in crate::kafka) const TOOL: Tool = Tool {
+pub(crate) const TOOL: Tool = Tool {
     name: "kafka-console-consumer",
     classes: &["org.apache.kafka.tools.consumer.ConsoleConsumer", "kafka.tools.ConsoleConsumer"],
     grammar: Grammar::Jopt(OPTIONS),
@@ -211,7 +211,7 @@ fn groups(options: &Options, file: &Properties, pairs: &[(String, String)]) -> R
     let mut named: Vec<&str> = [typed, file.get("group.id"), pair].into_iter().flatten().collect();
     named.sort_unstable();
     named.dedup();
-    crate::kafka::java::hash_map_order(&mut named, |group| group);
+    crate::java::hash_map_order(&mut named, |group| group);
     if named.len() > 1 {
         let quoted: Vec<String> = named.iter().map(|group| format!("'{group}'")).collect();
         return Err(Stop::Usage(format!(
@@ -347,7 +347,9 @@ async fn read(
                 }
                 *count += 1;
                 let written = if answer::is_json() {
-                    answer::line(|| crate::consume::document(&records.topic, records.partition, record));
+                    answer::line(|| {
+                        logbus_cli_common::record_json::document(&records.topic, records.partition, record)
+                    });
                     if answer::is_unread() { Err(io::ErrorKind::BrokenPipe.into()) } else { Ok(()) }
                 } else {
                     answer::line(|| serde_json::Value::Null);

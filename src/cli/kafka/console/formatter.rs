@@ -2,9 +2,9 @@
 
 use std::io::{self, Write};
 
-use crate::kafka::cluster::{Settings, settings_of};
-use crate::kafka::grammar::jopt::Options;
-use crate::kafka::grammar::usage::{Stop, Streams, key_values, log4j};
+use crate::cluster::{Settings, settings_of};
+use crate::grammar::jopt::Options;
+use crate::grammar::usage::{Stop, Streams, key_values, log4j};
 use logbus_offline::dump::{CoordinatorRecord, CoordinatorTopic, GROUP_METADATA, Unreadable, jackson};
 use logbus_wire::batch::{Record, TimestampType};
 

@@ -2,9 +2,9 @@
 
 use std::ops::Range;
 
-use crate::kafka::cluster::{Failure, Settings, settings_of};
-use crate::kafka::grammar::jopt::Options;
-use crate::kafka::grammar::usage::{Stop, key_values};
+use crate::cluster::{Failure, Settings, settings_of};
+use crate::grammar::jopt::Options;
+use crate::grammar::usage::{Stop, key_values};
 use logbus_java_regex::JavaRegex;
 
 /// A header: its name and its value, if it has one.

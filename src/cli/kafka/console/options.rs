@@ -1,46 +1,46 @@
 //! Options that the tools which read records have, in the same words.
 
-use crate::kafka::grammar::jopt::{Opt, Type};
+use crate::grammar::jopt::{Opt, Type};
 
-pub(in crate::kafka) const ENABLE_SYSTEST_EVENTS: Opt =
+pub(crate) const ENABLE_SYSTEST_EVENTS: Opt =
     Opt::flag("enable-systest-events", "Say when the consumer has ended; for system tests.");
-pub(in crate::kafka) const COMMAND_CONFIG: Opt = Opt::required(
+pub(crate) const COMMAND_CONFIG: Opt = Opt::required(
     "command-config",
     Type::String,
     "config file",
     "A properties file for the consumer; [command-property] goes before it.",
 );
-pub(in crate::kafka) const COMMAND_PROPERTY: Opt =
+pub(crate) const COMMAND_PROPERTY: Opt =
     Opt::required("command-property", Type::String, "consumer_prop", "A consumer setting, key=value; may be repeated.");
-pub(in crate::kafka) const CONSUMER_PROPERTY: Opt = Opt::required(
+pub(crate) const CONSUMER_PROPERTY: Opt = Opt::required(
     "consumer-property",
     Type::String,
     "consumer_prop",
     "(DEPRECATED) The old name of --command-property.",
 );
-pub(in crate::kafka) const CONSUMER_CONFIG: Opt =
+pub(crate) const CONSUMER_CONFIG: Opt =
     Opt::required("consumer.config", Type::String, "config file", "(DEPRECATED) The old name of --command-config.");
-pub(in crate::kafka) const FORMATTER: Opt = Opt::required(
+pub(crate) const FORMATTER: Opt = Opt::required(
     "formatter",
     Type::String,
     "class",
     "How records are printed: the Default-, Logging- or NoOpMessageFormatter.",
 )
 .or("org.apache.kafka.tools.consumer.DefaultMessageFormatter");
-pub(in crate::kafka) const FORMATTER_CONFIG: Opt = Opt::required(
+pub(crate) const FORMATTER_CONFIG: Opt = Opt::required(
     "formatter-config",
     Type::String,
     "config file",
     "A properties file for the formatter; [formatter-property] goes before it.",
 );
-pub(in crate::kafka) const INCLUDE: Opt =
+pub(crate) const INCLUDE: Opt =
     Opt::required("include", Type::String, "Java regex (String)", "The topics to read, as a regular expression.");
-pub(in crate::kafka) const KEY_DESERIALIZER: Opt =
+pub(crate) const KEY_DESERIALIZER: Opt =
     Opt::required("key-deserializer", Type::String, "deserializer for keys", "The class that reads keys.");
-pub(in crate::kafka) const MAX_MESSAGES: Opt =
+pub(crate) const MAX_MESSAGES: Opt =
     Opt::required("max-messages", Type::Integer, "num_messages", "Stop after so many records.");
-pub(in crate::kafka) const PROPERTY: Opt =
+pub(crate) const PROPERTY: Opt =
     Opt::required("property", Type::String, "prop", "(DEPRECATED) The old name of --formatter-property.");
-pub(in crate::kafka) const TOPIC: Opt = Opt::required("topic", Type::String, "topic", "The topic to read.");
-pub(in crate::kafka) const VALUE_DESERIALIZER: Opt =
+pub(crate) const TOPIC: Opt = Opt::required("topic", Type::String, "topic", "The topic to read.");
+pub(crate) const VALUE_DESERIALIZER: Opt =
     Opt::required("value-deserializer", Type::String, "deserializer for values", "The class that reads values.");

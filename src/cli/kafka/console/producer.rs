@@ -2,21 +2,19 @@
 
 use std::io::IsTerminal;
 
-use crate::kafka::answer;
-use crate::kafka::cluster::{Failure, block_on, load, resolved};
-use crate::kafka::console::line_reader::{LineReader, Parsed};
-use crate::kafka::grammar::jopt::{Opt, OptionError, Options, Type, parse};
-use crate::kafka::grammar::options;
-use crate::kafka::grammar::usage::{
-    HELP, Stop, Streams, VERSION, help_or_version, key_values, log4j, name_in_use, require,
-};
-use crate::kafka::tool::{Grammar, Tool};
-use crate::lines;
+use crate::answer;
+use crate::cluster::{Failure, block_on, load, resolved};
+use crate::console::line_reader::{LineReader, Parsed};
+use crate::grammar::jopt::{Opt, OptionError, Options, Type, parse};
+use crate::grammar::options;
+use crate::grammar::usage::{HELP, Stop, Streams, VERSION, help_or_version, key_values, log4j, name_in_use, require};
+use crate::tool::{Grammar, Tool};
+use logbus_cli_common::lines;
 use logbus_client::{ClientError, Cluster, Producer, ProducerConfig, ProducerRecord, Properties, parse_bootstrap};
 use logbus_ops::OpsError;
 
 /// `kafka-console-producer`.
-pub(in crate::kafka) const TOOL: Tool = Tool {
+pub(crate) const TOOL: Tool = Tool {
     name: "kafka-console-producer",
     classes: &["org.apache.kafka.tools.ConsoleProducer", "kafka.tools.ConsoleProducer"],
     grammar: Grammar::Jopt(OPTIONS),

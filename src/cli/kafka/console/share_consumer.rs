@@ -3,21 +3,21 @@
 use std::io;
 use std::time::{Duration, Instant};
 
-use crate::kafka::answer;
-use crate::kafka::cluster::{Failure, block_on, load};
-use crate::kafka::console::formatter::Formatter;
-use crate::kafka::console::options as reading;
-use crate::kafka::grammar::jopt::{Opt, OptionError, Options, Type, parse};
-use crate::kafka::grammar::options;
-use crate::kafka::grammar::usage::{
+use crate::answer;
+use crate::cluster::{Failure, block_on, load};
+use crate::console::formatter::Formatter;
+use crate::console::options as reading;
+use crate::grammar::jopt::{Opt, OptionError, Options, Type, parse};
+use crate::grammar::options;
+use crate::grammar::usage::{
     HELP, Stop, Streams, VERSION, help_or_version, key_values, log4j, name_in_use_old_first, require,
 };
-use crate::kafka::tool::{Grammar, Tool};
+use crate::tool::{Grammar, Tool};
 use logbus_client::{Acknowledge, ClientConfig, Cluster, Properties, ShareConfig, ShareConsumer, ShareRecords};
 use logbus_ops::OpsError;
 
 /// `kafka-console-share-consumer`.
-pub(in crate::kafka) const TOOL: Tool = Tool {
+pub(crate) const TOOL: Tool = Tool {
     name: "kafka-console-share-consumer",
     classes: &["org.apache.kafka.tools.consumer.ConsoleShareConsumer"],
     grammar: Grammar::Jopt(OPTIONS),
@@ -168,7 +168,7 @@ fn group(options: &Options, file: &Properties, pairs: &[(String, String)]) -> Re
     let mut named: Vec<&str> = [typed, file.get("group.id"), pair].into_iter().flatten().collect();
     named.sort_unstable();
     named.dedup();
-    crate::kafka::java::hash_map_order(&mut named, |group| group);
+    crate::java::hash_map_order(&mut named, |group| group);
     if named.len() > 1 {
         let quoted: Vec<String> = named.iter().map(|group| format!("'{group}'")).collect();
         return Err(Stop::Usage(format!(
@@ -282,7 +282,7 @@ impl Reader<'_> {
             let delivered = Some(shown.delivery_count);
             let written = if answer::is_json() {
                 answer::line(|| {
-                    let mut document = crate::consume::document(topic, partition, shown.record);
+                    let mut document = logbus_cli_common::record_json::document(topic, partition, shown.record);
                     document["delivery_count"] = shown.delivery_count.into();
                     document
                 });

@@ -6,7 +6,7 @@
 
 mod help;
 
-pub(in crate::kafka) use self::help::{HELP_INDENT, did_you_mean, wrap};
+pub(crate) use self::help::{HELP_INDENT, did_you_mean, wrap};
 
 /// One option.
 #[derive(Clone, Copy, Debug)]
@@ -274,11 +274,7 @@ impl Parser {
 
     /// The options up to the end, or up to the first word that is none; whether one of the group is among them, and how
     /// many words they are.
-    pub(in crate::kafka) fn scan(
-        &self,
-        args: &[String],
-        stops_at_words: bool,
-    ) -> Result<(Namespace, bool, usize), Refused> {
+    pub(crate) fn scan(&self, args: &[String], stops_at_words: bool) -> Result<(Namespace, bool, usize), Refused> {
         let refuse = |message: String| Err(Refused::Error(message, None));
         let mut namespace = Namespace { arguments: self.arguments, found: Vec::new() };
         let mut chosen: Option<&Argument> = None;
@@ -378,7 +374,7 @@ impl Parser {
         Err(format!("ambiguous option: {flag} could match {}", candidates.join(", ")))
     }
 
-    pub(in crate::kafka) fn check_required(&self, namespace: &Namespace, chosen: bool) -> Result<(), Refused> {
+    pub(crate) fn check_required(&self, namespace: &Namespace, chosen: bool) -> Result<(), Refused> {
         // Of several that are missing argparse4j names the last.
         if let Some(missing) = self.arguments.iter().rev().find(|a| a.required && !namespace.has(a.flags[0])) {
             return Err(Refused::Error(format!("argument {} is required", missing.name()), None));

@@ -2,8 +2,8 @@
 
 use std::fmt::Write as _;
 
-use crate::kafka::grammar::argparse::{HELP_INDENT, Namespace, Parser, Refused, did_you_mean, wrap};
-use crate::kafka::grammar::usage::{Stop, Streams};
+use crate::grammar::argparse::{HELP_INDENT, Namespace, Parser, Refused, did_you_mean, wrap};
+use crate::grammar::usage::{Stop, Streams};
 
 /// A tool of several commands.
 #[derive(Clone, Copy, Debug)]
@@ -124,7 +124,7 @@ impl Commands {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::kafka::grammar::argparse::{Argument, Group, Type};
+    use crate::grammar::argparse::{Argument, Group, Type};
 
     const TOOL: Commands = Commands {
         parser: Parser {

@@ -4,7 +4,7 @@
 //! the next word, even one that begins with a dash; an optional argument takes it only if it does not look like an
 //! option; values are converted when they are read, not when they are parsed; stray words are kept and ignored.
 
-use crate::kafka::answer;
+use crate::answer;
 use std::fmt;
 
 use logbus_model::{SortRows as _, java_string_hash};
@@ -158,7 +158,7 @@ pub struct Options {
     stray: Vec<String>,
 }
 
-/// Parses `args` by `table`. Every table must list `help` and `version` (see [`crate::kafka::grammar::usage::COMMON`]): with either of
+/// Parses `args` by `table`. Every table must list `help` and `version` (see [`crate::grammar::usage::COMMON`]): with either of
 /// them present, the "only with" rules are not applied.
 ///
 /// # Errors

@@ -1,14 +1,14 @@
 //! Options that tools of every kind have, in the same words.
 
-use crate::kafka::grammar::jopt::{Opt, Type};
+use crate::grammar::jopt::{Opt, Type};
 
-pub(in crate::kafka) const BOOTSTRAP_SERVER: Opt = Opt::required(
+pub(crate) const BOOTSTRAP_SERVER: Opt = Opt::required(
     "bootstrap-server",
     Type::String,
     "server to connect to",
     "REQUIRED: HOST:PORT of one or more brokers.",
 );
-pub(in crate::kafka) const COMMAND_CONFIG: Opt = Opt::required(
+pub(crate) const COMMAND_CONFIG: Opt = Opt::required(
     "command-config",
     Type::String,
     "command config property file",

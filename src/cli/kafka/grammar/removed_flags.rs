@@ -1,6 +1,6 @@
 //! Flags that Kafka's tools had once, and that runbooks still have: they are refused as Kafka refuses them, with a hint below.
 
-use crate::kafka::grammar::usage::Stop;
+use crate::grammar::usage::Stop;
 
 /// A flag that is gone from some tools.
 struct Removed {
@@ -65,7 +65,7 @@ const REMOVED: &[Removed] = &[
 ];
 
 /// Adds below what a tool says of a flag that it does not know what to write today, if it knew it once.
-pub(in crate::kafka) fn explained(tool: &str, args: &[String], stop: Stop) -> Stop {
+pub(crate) fn explained(tool: &str, args: &[String], stop: Stop) -> Stop {
     let with = |text: String| match hint(tool, args, &text) {
         Some(hint) => format!("{text}\n{hint}"),
         None => text,
@@ -95,8 +95,8 @@ mod tests {
     fn no_tool_knows_a_flag_that_is_gone() {
         for gone in REMOVED {
             for tool in gone.tools {
-                assert!(crate::kafka::names().any(|name| name == *tool), "{tool}");
-                let known = crate::kafka::find(tool).unwrap().options().iter().any(|opt| opt.name == gone.flag);
+                assert!(crate::names().any(|name| name == *tool), "{tool}");
+                let known = crate::find(tool).unwrap().options().iter().any(|opt| opt.name == gone.flag);
                 assert!(!known, "{tool} --{}", gone.flag);
             }
         }

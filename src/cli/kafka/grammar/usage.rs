@@ -3,8 +3,8 @@
 
 use std::io::{self, Write};
 
-use crate::kafka::answer;
-use crate::kafka::grammar::jopt::{Arg, Opt, OptionError, Options};
+use crate::answer;
+use crate::grammar::jopt::{Arg, Opt, OptionError, Options};
 use logbus_model::SortRows as _;
 
 /// The options that every tool has (`CommandDefaultOptions`).
@@ -230,7 +230,7 @@ fn wrap(text: &str, width: usize) -> Vec<String> {
 }
 
 /// Splits text where a line may end, as Java's `BreakIterator` finds the places.
-pub(in crate::kafka) fn pieces(text: &str) -> impl Iterator<Item = &str> {
+pub(crate) fn pieces(text: &str) -> impl Iterator<Item = &str> {
     let mut rest = text;
     std::iter::from_fn(move || {
         if rest.is_empty() {
@@ -257,7 +257,7 @@ pub(in crate::kafka) fn pieces(text: &str) -> impl Iterator<Item = &str> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::kafka::grammar::jopt::{Type, parse};
+    use crate::grammar::jopt::{Type, parse};
 
     const TABLE: &[Opt] = &[
         HELP,

@@ -8,19 +8,19 @@ use std::time::Duration;
 
 use serde_json::{Value, json};
 
-use crate::kafka::action_error::{ActionError, EXECUTION, RUNTIME, misused};
-use crate::kafka::answer;
-use crate::kafka::cluster::{Failure, block_on, connect, vouch};
-use crate::kafka::grammar::jopt::{Opt, Options, Type, parse};
-use crate::kafka::grammar::usage::{HELP, Stop, Streams, VERSION, forbid, help_or_version, require};
-use crate::kafka::groups::consumer_text as text;
-use crate::kafka::groups::offset_deletion;
-use crate::kafka::groups::options as of_groups;
-use crate::kafka::groups::resets::{
+use crate::action_error::{ActionError, EXECUTION, RUNTIME, misused};
+use crate::answer;
+use crate::cluster::{Failure, block_on, connect, vouch};
+use crate::grammar::jopt::{Opt, Options, Type, parse};
+use crate::grammar::usage::{HELP, Stop, Streams, VERSION, forbid, help_or_version, require};
+use crate::groups::consumer_text as text;
+use crate::groups::offset_deletion;
+use crate::groups::options as of_groups;
+use crate::groups::resets::{
     Moved, NoTarget, TARGETS, at_most_one, carry_out, export, in_order, no_target, target, tell_active,
 };
-use crate::kafka::java::hash_map_order;
-use crate::kafka::tool::{Grammar, Tool};
+use crate::java::hash_map_order;
+use crate::tool::{Grammar, Tool};
 use logbus_client::{At, ClientError, Cluster};
 use logbus_model::ErrorCode;
 use logbus_ops::OpsError;
@@ -28,7 +28,7 @@ use logbus_ops::groups::reset::Scope;
 use logbus_ops::groups::{self, DescribedGroup};
 
 /// `kafka-consumer-groups`.
-pub(in crate::kafka) const TOOL: Tool = Tool {
+pub(crate) const TOOL: Tool = Tool {
     name: "kafka-consumer-groups",
     classes: &["org.apache.kafka.tools.consumer.group.ConsumerGroupCommand", "kafka.admin.ConsumerGroupCommand"],
     grammar: Grammar::Jopt(OPTIONS),
@@ -103,7 +103,7 @@ const ACTIONS: [&str; 6] = ["list", "describe", "delete", "reset-offsets", "dele
 const NOT_EXECUTED: &str = "WARN: No action will be performed as the --execute option is missing. In version 5.0, this command will require either --dry-run or --execute to be specified. You should add the --dry-run option explicitly if you are scripting this command and want to keep the current default behavior without prompting.";
 
 /// The kind of described groups.
-pub(in crate::kafka) const DESCRIBED: &str = "described-groups";
+pub(crate) const DESCRIBED: &str = "described-groups";
 
 /// Runs the tool.
 pub fn run(args: &[String], streams: &mut Streams<'_>) -> Result<(), Stop> {
@@ -339,7 +339,7 @@ async fn describe(cluster: &Cluster, options: &Options, streams: &mut Streams<'_
 
 /// A group with its offsets, as the native command has it, but for the lag: Kafka's is the end minus the committed offset,
 /// whatever became of the records.
-pub(in crate::kafka) fn with_offsets(group: &DescribedGroup, rows: &[groups::PartitionLag]) -> Value {
+pub(crate) fn with_offsets(group: &DescribedGroup, rows: &[groups::PartitionLag]) -> Value {
     let mut whole = serde_json::to_value(group).unwrap_or_default();
     let mut rows = rows.to_vec();
     for row in rows.iter_mut().filter(|_| !group.is_share()) {

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::io::{self, Write};
 
-use crate::kafka::grammar::usage::Streams;
+use crate::grammar::usage::Streams;
 use logbus_client::At;
 use logbus_model::SortRows as _;
 use logbus_ops::groups::{DescribedGroup, ListedGroup, Member, PartitionLag};
@@ -23,7 +23,7 @@ const STATES: [(&str, &str); 8] = [
 ];
 
 /// Reads the list of `--state`.
-pub(in crate::kafka) fn states(words: &str) -> Result<Vec<String>, String> {
+pub(crate) fn states(words: &str) -> Result<Vec<String>, String> {
     let read = |word: &str| {
         let word = word.trim().to_ascii_lowercase();
         STATES.iter().skip(1).find(|(typed, _)| *typed == word).map(|(_, name)| (*name).to_owned())
@@ -35,7 +35,7 @@ pub(in crate::kafka) fn states(words: &str) -> Result<Vec<String>, String> {
 }
 
 /// Reads the list of `--type`.
-pub(in crate::kafka) fn types(words: &str) -> Result<Vec<String>, String> {
+pub(crate) fn types(words: &str) -> Result<Vec<String>, String> {
     let read = |word: &str| match word.trim().to_ascii_lowercase().as_str() {
         "classic" => Some("Classic".to_owned()),
         "consumer" => Some("Consumer".to_owned()),
@@ -50,7 +50,7 @@ fn widest<'a>(least: usize, cells: impl Iterator<Item = &'a str>) -> usize {
 }
 
 /// `--list --state --type`.
-pub(in crate::kafka) fn print_list(
+pub(crate) fn print_list(
     groups: &[ListedGroup],
     with_type: bool,
     with_state: bool,
@@ -99,7 +99,7 @@ fn remark(group: &DescribedGroup, rows: usize, streams: &mut Streams<'_>) -> io:
 }
 
 /// `--describe`, or `--describe --offsets`.
-pub(in crate::kafka) fn print_offsets(
+pub(crate) fn print_offsets(
     group: &DescribedGroup,
     rows: &[PartitionLag],
     verbose: bool,
@@ -186,11 +186,7 @@ fn assignment(partitions: &[At]) -> String {
 }
 
 /// `--describe --members`. The header stands even when there is nobody.
-pub(in crate::kafka) fn print_members(
-    group: &DescribedGroup,
-    verbose: bool,
-    streams: &mut Streams<'_>,
-) -> io::Result<()> {
+pub(crate) fn print_members(group: &DescribedGroup, verbose: bool, streams: &mut Streams<'_>) -> io::Result<()> {
     let sized = remark(group, group.members.len(), streams)?;
     let members: &[Member] = &group.members;
     let of = |least: usize, part: fn(&Member) -> &str| widest(least, members.iter().filter(|_| sized).map(part));
@@ -244,11 +240,7 @@ pub(in crate::kafka) fn print_members(
 }
 
 /// `--describe --state`.
-pub(in crate::kafka) fn print_state(
-    group: &DescribedGroup,
-    verbose: bool,
-    streams: &mut Streams<'_>,
-) -> io::Result<()> {
+pub(crate) fn print_state(group: &DescribedGroup, verbose: bool, streams: &mut Streams<'_>) -> io::Result<()> {
     if !remark(group, 1, streams)? {
         return Ok(());
     }
@@ -281,7 +273,7 @@ pub(in crate::kafka) fn print_state(
 }
 
 /// `--reset-offsets`.
-pub(in crate::kafka) fn print_reset(groups: &[(String, Vec<(At, i64)>)], out: &mut dyn Write) -> io::Result<()> {
+pub(crate) fn print_reset(groups: &[(String, Vec<(At, i64)>)], out: &mut dyn Write) -> io::Result<()> {
     let group_width = widest(15, groups.iter().map(|(group, _)| group.as_str()));
     let topic_width = widest(15, groups.iter().flat_map(|(_, rows)| rows).map(|((topic, _), _)| topic.as_str()));
     if !groups.is_empty() {
@@ -296,7 +288,7 @@ pub(in crate::kafka) fn print_reset(groups: &[(String, Vec<(At, i64)>)], out: &m
 }
 
 /// `--delete-offsets`.
-pub(in crate::kafka) fn print_deleted(results: BTreeMap<At, Option<String>>, out: &mut dyn Write) -> io::Result<()> {
+pub(crate) fn print_deleted(results: BTreeMap<At, Option<String>>, out: &mut dyn Write) -> io::Result<()> {
     let width = widest(15, results.keys().map(|(topic, _)| topic.as_str()));
     let mut rows: Vec<(At, Option<String>)> = results.into_iter().collect();
     rows.sort_rows_by_key(|((topic, partition), _)| format!("{topic}{partition}"));

@@ -2,17 +2,17 @@
 
 use std::io::{self, Write};
 
-use crate::kafka::answer;
-use crate::kafka::cluster::{Failure, block_on, connect, vouch};
-use crate::kafka::grammar::jopt::{Opt, Options, Type, parse};
-use crate::kafka::grammar::options;
-use crate::kafka::grammar::usage::{HELP, Stop, Streams, VERSION, forbid, help_or_version, log4j};
-use crate::kafka::java::hash_map_order;
-use crate::kafka::tool::{Grammar, Tool};
+use crate::answer;
+use crate::cluster::{Failure, block_on, connect, vouch};
+use crate::grammar::jopt::{Opt, Options, Type, parse};
+use crate::grammar::options;
+use crate::grammar::usage::{HELP, Stop, Streams, VERSION, forbid, help_or_version, log4j};
+use crate::java::hash_map_order;
+use crate::tool::{Grammar, Tool};
 use logbus_ops::groups::{self, ListedGroup};
 
 /// `kafka-groups`.
-pub(in crate::kafka) const TOOL: Tool = Tool {
+pub(crate) const TOOL: Tool = Tool {
     name: "kafka-groups",
     classes: &["org.apache.kafka.tools.GroupsCommand"],
     grammar: Grammar::Jopt(OPTIONS),

@@ -3,24 +3,24 @@
 use std::collections::BTreeMap;
 use std::io::{self, Write};
 
-use crate::kafka::answer;
-use crate::kafka::cluster::Failure;
-use crate::kafka::groups::consumer_text::print_deleted;
+use crate::answer;
+use crate::cluster::Failure;
+use crate::groups::consumer_text::print_deleted;
 use logbus_client::{At, ClientError, Cluster};
 use logbus_model::ErrorCode;
 use logbus_ops::{OpsError, Refusal, groups};
 
 /// A topic, and the partitions named with it.
-pub(in crate::kafka) type TopicWord = (String, Option<Vec<i32>>);
+pub(crate) type TopicWord = (String, Option<Vec<i32>>);
 
 /// What became of each partition: why it was not deleted, if it was not.
-pub(in crate::kafka) type Results = BTreeMap<At, Option<String>>;
+pub(crate) type Results = BTreeMap<At, Option<String>>;
 
 /// Reads `topic` or `topic:0,1`.
 ///
 /// # Errors
 /// What Kafka's tools say to a word that is neither.
-pub(in crate::kafka) fn topic_words(words: &[&str]) -> Result<Vec<TopicWord>, String> {
+pub(crate) fn topic_words(words: &[&str]) -> Result<Vec<TopicWord>, String> {
     let read = |word: &&str| {
         if !word.contains(':') {
             return Ok(((*word).to_owned(), None));
@@ -39,7 +39,7 @@ pub(in crate::kafka) fn topic_words(words: &[&str]) -> Result<Vec<TopicWord>, St
 }
 
 /// The partitions of such words; topics that are not there are among the results already.
-pub(in crate::kafka) async fn partitions(cluster: &Cluster, words: Vec<TopicWord>) -> (Vec<At>, Results) {
+pub(crate) async fn partitions(cluster: &Cluster, words: Vec<TopicWord>) -> (Vec<At>, Results) {
     let (mut wanted, mut results) = (Vec::new(), Results::new());
     for (topic, partitions) in words {
         match partitions {
@@ -60,7 +60,7 @@ pub(in crate::kafka) async fn partitions(cluster: &Cluster, words: Vec<TopicWord
 ///
 /// # Errors
 /// The stream's, and within it that of a cluster that cannot be asked.
-pub(in crate::kafka) async fn delete(
+pub(crate) async fn delete(
     cluster: &Cluster,
     group: &str,
     wanted: Vec<At>,

@@ -4,13 +4,13 @@
 use std::collections::BTreeMap;
 use std::io::{self, Write};
 
-use crate::kafka::action_error::{ActionError, RUNTIME, misused};
-use crate::kafka::answer;
-use crate::kafka::cluster::{Failure, unread};
-use crate::kafka::grammar::jopt::{OptionError, Options};
-use crate::kafka::grammar::usage::{Stop, Streams, forbid, log4j};
-use crate::kafka::java::datetime::parse_datetime;
-use crate::kafka::java::{parse_duration, partition_map_order};
+use crate::action_error::{ActionError, RUNTIME, misused};
+use crate::answer;
+use crate::cluster::{Failure, unread};
+use crate::grammar::jopt::{OptionError, Options};
+use crate::grammar::usage::{Stop, Streams, forbid, log4j};
+use crate::java::datetime::parse_datetime;
+use crate::java::{parse_duration, partition_map_order};
 use logbus_client::{At, Cluster, read_text};
 use logbus_model::TimestampMs;
 use logbus_ops::groups::OffsetRows;
@@ -18,11 +18,11 @@ use logbus_ops::groups::reset::{self, Move, Note, ResetPlan, ResetTo, Scope};
 use logbus_ops::{OpsError, csv};
 
 /// In the order in which each is held against the others.
-pub(in crate::kafka) const TARGETS: [&str; 8] =
+pub(crate) const TARGETS: [&str; 8] =
     ["to-offset", "to-datetime", "by-duration", "to-earliest", "to-latest", "to-current", "shift-by", "from-file"];
 
 /// Refuses two targets beside each other.
-pub(in crate::kafka) fn at_most_one(options: &Options, choice: &[&'static str]) -> Result<(), Stop> {
+pub(crate) fn at_most_one(options: &Options, choice: &[&'static str]) -> Result<(), Stop> {
     choice.iter().try_for_each(|one| {
         let others: Vec<&str> = choice.iter().copied().filter(|other| other != one).collect();
         forbid(options, one, &others)
@@ -30,13 +30,13 @@ pub(in crate::kafka) fn at_most_one(options: &Options, choice: &[&'static str]) 
 }
 
 /// What is said where a tool needs a target and has none.
-pub(in crate::kafka) fn no_target() -> ActionError {
+pub(crate) fn no_target() -> ActionError {
     let all: Vec<String> = TARGETS.iter().map(|target| format!("[{target}]")).collect();
     misused(format!("Option '[reset-offsets]' requires one of the following scenarios: [{}]", all.join(", ")))
 }
 
 /// Why an option gives no target.
-pub(in crate::kafka) enum NoTarget {
+pub(crate) enum NoTarget {
     Option(OptionError),
     Failed(Failure),
     /// A file that holds no offsets: in Jackson's words, and in ours.
@@ -50,7 +50,7 @@ impl From<OptionError> for NoTarget {
 }
 
 /// What the options say, if they say it.
-pub(in crate::kafka) fn target(options: &Options, group: &str) -> Result<Option<ResetTo>, NoTarget> {
+pub(crate) fn target(options: &Options, group: &str) -> Result<Option<ResetTo>, NoTarget> {
     let failed = |class: &str, message: String| NoTarget::Failed(Failure::of(class, message));
     if let Some(offset) = options.number("to-offset")? {
         return Ok(Some(ResetTo::Offset(offset)));
@@ -84,7 +84,7 @@ pub(in crate::kafka) fn target(options: &Options, group: &str) -> Result<Option<
 }
 
 /// Takes each partition's last row, as Kafka's tools do, but warns where that overrides another offset.
-pub(in crate::kafka) fn last_offsets(file: &str, rows: OffsetRows) -> BTreeMap<At, i64> {
+pub(crate) fn last_offsets(file: &str, rows: OffsetRows) -> BTreeMap<At, i64> {
     for conflict in &rows.conflicts {
         note!("warning: {file}: {conflict}; using the last one");
     }
@@ -108,7 +108,7 @@ fn unreadable(text: &str, error: &OpsError) -> String {
 }
 
 /// Says where wishes had to be bent.
-pub(in crate::kafka) fn tell_notes(moves: &[Move], to: &ResetTo, streams: &mut Streams<'_>) -> io::Result<()> {
+pub(crate) fn tell_notes(moves: &[Move], to: &ResetTo, streams: &mut Streams<'_>) -> io::Result<()> {
     moves.iter().try_for_each(|moved| tell_note(moved, to, streams))
 }
 
@@ -146,17 +146,17 @@ fn wish(to: &ResetTo, moved: &Move) -> i64 {
 }
 
 /// What was moved, group by group.
-pub(in crate::kafka) type Moved = Vec<(String, Vec<(At, i64)>)>;
+pub(crate) type Moved = Vec<(String, Vec<(At, i64)>)>;
 
 /// The new offsets of a plan, in the order of Java's map of partitions.
-pub(in crate::kafka) fn in_order(moves: Vec<Move>) -> Vec<(At, i64)> {
+pub(crate) fn in_order(moves: Vec<Move>) -> Vec<(At, i64)> {
     let mut rows: Vec<(At, i64)> = moves.into_iter().map(|moved| ((moved.topic, moved.partition), moved.new)).collect();
     partition_map_order(&mut rows, |(at, _)| at);
     rows
 }
 
 /// `--export`: what `--from-file` reads.
-pub(in crate::kafka) fn export(options: &Options, moved: &Moved, out: &mut dyn Write) -> io::Result<()> {
+pub(crate) fn export(options: &Options, moved: &Moved, out: &mut dyn Write) -> io::Result<()> {
     let with_group = options.values("group").len() != 1;
     for (group, offsets) in moved {
         let lines = reset::to_kafka_csv(with_group.then_some(group.as_str()), offsets);
@@ -166,7 +166,7 @@ pub(in crate::kafka) fn export(options: &Options, moved: &Moved, out: &mut dyn W
 }
 
 /// Says that a group with members keeps its offsets.
-pub(in crate::kafka) fn tell_active(group: &str, state: &str, out: &mut dyn Write) -> io::Result<()> {
+pub(crate) fn tell_active(group: &str, state: &str, out: &mut dyn Write) -> io::Result<()> {
     answer::missing(format!(
         "group {group} has members: its state is {state}, and only the offsets of an inactive one are reset"
     ));
@@ -177,7 +177,7 @@ pub(in crate::kafka) fn tell_active(group: &str, state: &str, out: &mut dyn Writ
 }
 
 /// Plans a reset and says what had to be bent; with `--execute` it is done by what Kafka names `call`.
-pub(in crate::kafka) async fn carry_out(
+pub(crate) async fn carry_out(
     cluster: &Cluster,
     options: &Options,
     group: &str,

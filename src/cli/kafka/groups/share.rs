@@ -6,19 +6,19 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::io::Write;
 use std::time::Duration;
 
-use crate::kafka::action_error::{ActionError, EXECUTION, RUNTIME, misused};
-use crate::kafka::answer;
-use crate::kafka::cluster::{Failure, block_on, connect};
-use crate::kafka::grammar::jopt::{Opt, Options, Type, parse};
-use crate::kafka::grammar::options;
-use crate::kafka::grammar::usage::{HELP, Stop, Streams, VERSION, forbid, help_or_version, require};
-use crate::kafka::groups::consumer::{DESCRIBED, with_offsets};
-use crate::kafka::groups::offset_deletion::{TopicWord, topic_words};
-use crate::kafka::groups::options as of_groups;
-use crate::kafka::groups::resets::{NoTarget, at_most_one, export, in_order, target, tell_notes};
-use crate::kafka::groups::share_text as text;
-use crate::kafka::java::{hash_map_order, hash_map_order_copied, partition_map_order};
-use crate::kafka::tool::{Grammar, Tool};
+use crate::action_error::{ActionError, EXECUTION, RUNTIME, misused};
+use crate::answer;
+use crate::cluster::{Failure, block_on, connect};
+use crate::grammar::jopt::{Opt, Options, Type, parse};
+use crate::grammar::options;
+use crate::grammar::usage::{HELP, Stop, Streams, VERSION, forbid, help_or_version, require};
+use crate::groups::consumer::{DESCRIBED, with_offsets};
+use crate::groups::offset_deletion::{TopicWord, topic_words};
+use crate::groups::options as of_groups;
+use crate::groups::resets::{NoTarget, at_most_one, export, in_order, target, tell_notes};
+use crate::groups::share_text as text;
+use crate::java::{hash_map_order, hash_map_order_copied, partition_map_order};
+use crate::tool::{Grammar, Tool};
 use logbus_client::{At, ClientError, Cluster};
 use logbus_model::ErrorCode;
 use logbus_ops::groups::reset::{Move, ResetPlan, ResetTo, Scope};
@@ -26,7 +26,7 @@ use logbus_ops::groups::{self, DescribedGroup, ListedGroup, share};
 use logbus_ops::{OpsError, Refusal};
 
 /// `kafka-share-groups`.
-pub(in crate::kafka) const TOOL: Tool = Tool {
+pub(crate) const TOOL: Tool = Tool {
     name: "kafka-share-groups",
     classes: &["org.apache.kafka.tools.consumer.group.ShareGroupCommand"],
     grammar: Grammar::Jopt(OPTIONS),
@@ -401,7 +401,7 @@ async fn reset(cluster: &Cluster, options: &Options, streams: &mut Streams<'_>) 
         return Ok(export(options, &vec![(group, rows)], streams.out)?);
     }
     let moved = if rows.is_empty() { Vec::new() } else { vec![(group, rows)] };
-    Ok(crate::kafka::groups::consumer_text::print_reset(&moved, streams.out)?)
+    Ok(crate::groups::consumer_text::print_reset(&moved, streams.out)?)
 }
 
 async fn moves(

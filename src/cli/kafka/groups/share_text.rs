@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 use std::io::{self, Write};
 
-use crate::kafka::cluster::Failure;
-use crate::kafka::grammar::usage::Streams;
+use crate::cluster::Failure;
+use crate::grammar::usage::Streams;
 use logbus_client::At;
 use logbus_model::SortRows as _;
 use logbus_ops::groups::share::StartOffset;
@@ -15,7 +15,7 @@ const NOTHING: &str = "-";
 const STATES: [&str; 3] = ["Empty", "Stable", "Dead"];
 
 /// Reads the list of `--state`.
-pub(in crate::kafka) fn states(words: &str) -> Result<Vec<String>, String> {
+pub(crate) fn states(words: &str) -> Result<Vec<String>, String> {
     let read =
         |word: &str| STATES.iter().find(|state| state.eq_ignore_ascii_case(word.trim())).map(|s| (*s).to_owned());
     let refuse = || format!("Invalid state list '{words}'. Valid states are: {}", STATES.join(", "));
@@ -31,7 +31,7 @@ fn name_width(group: &str) -> usize {
 }
 
 /// `--list --state`.
-pub(in crate::kafka) fn print_list(groups: &[ListedGroup], out: &mut dyn Write) -> io::Result<()> {
+pub(crate) fn print_list(groups: &[ListedGroup], out: &mut dyn Write) -> io::Result<()> {
     let width = widest(15, groups.iter().map(|group| group.group.as_str()));
     writeln!(out, "{:width$} STATE", "GROUP")?;
     groups.iter().try_for_each(|group| {
@@ -54,12 +54,7 @@ fn remark(group: &DescribedGroup, streams: &mut Streams<'_>) -> io::Result<()> {
 }
 
 /// `--describe`, or `--describe --offsets`. What the broker could not tell is left out.
-pub(in crate::kafka) fn print_offsets(
-    group: &str,
-    rows: &[StartOffset],
-    verbose: bool,
-    out: &mut dyn Write,
-) -> io::Result<()> {
+pub(crate) fn print_offsets(group: &str, rows: &[StartOffset], verbose: bool, out: &mut dyn Write) -> io::Result<()> {
     let rows: Vec<&StartOffset> = rows.iter().filter(|row| row.error.is_none()).collect();
     if rows.is_empty() {
         return writeln!(out, "\nShare group '{group}' has no offset information.");
@@ -87,11 +82,7 @@ pub(in crate::kafka) fn print_offsets(
 }
 
 /// `--describe --state`.
-pub(in crate::kafka) fn print_state(
-    group: &DescribedGroup,
-    verbose: bool,
-    streams: &mut Streams<'_>,
-) -> io::Result<()> {
+pub(crate) fn print_state(group: &DescribedGroup, verbose: bool, streams: &mut Streams<'_>) -> io::Result<()> {
     remark(group, streams)?;
     let coordinator = format!("{}  ({})", group.coordinator_address, group.coordinator);
     let (group_width, width) = (name_width(&group.group), widest(25, std::iter::once(coordinator.as_str())));
@@ -128,11 +119,7 @@ fn assignment(partitions: &[At]) -> String {
 }
 
 /// `--describe --members`.
-pub(in crate::kafka) fn print_members(
-    group: &DescribedGroup,
-    verbose: bool,
-    streams: &mut Streams<'_>,
-) -> io::Result<()> {
+pub(crate) fn print_members(group: &DescribedGroup, verbose: bool, streams: &mut Streams<'_>) -> io::Result<()> {
     remark(group, streams)?;
     if group.state == "Dead" || group.members.is_empty() {
         return Ok(());
@@ -164,11 +151,7 @@ pub(in crate::kafka) fn print_members(
 }
 
 /// `--delete`.
-pub(in crate::kafka) fn print_deletion(
-    gone: &[String],
-    kept: &[(String, Failure)],
-    out: &mut dyn Write,
-) -> io::Result<()> {
+pub(crate) fn print_deletion(gone: &[String], kept: &[(String, Failure)], out: &mut dyn Write) -> io::Result<()> {
     let quoted: Vec<String> = gone.iter().map(|name| format!("'{name}'")).collect();
     if kept.is_empty() {
         return writeln!(out, "Deletion of requested share groups ({}) was successful.", quoted.join(", "));
@@ -184,10 +167,7 @@ pub(in crate::kafka) fn print_deletion(
 }
 
 /// `--delete-offsets`.
-pub(in crate::kafka) fn print_deleted_offsets(
-    rows: &BTreeMap<String, Option<String>>,
-    out: &mut dyn Write,
-) -> io::Result<()> {
+pub(crate) fn print_deleted_offsets(rows: &BTreeMap<String, Option<String>>, out: &mut dyn Write) -> io::Result<()> {
     let width = widest(15, rows.keys().map(String::as_str));
     if !rows.is_empty() {
         write!(out, "\n{:width$} STATUS", "TOPIC")?;

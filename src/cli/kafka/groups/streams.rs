@@ -2,18 +2,18 @@
 //!
 //! Options and rules are here; what each action does and prints is in `streams_groups_act`.
 
-use crate::kafka::action_error::ActionError;
-use crate::kafka::cluster::block_on;
-use crate::kafka::grammar::jopt::{Opt, Options, Type, parse};
-use crate::kafka::grammar::options;
-use crate::kafka::grammar::usage::{HELP, Stop, Streams, VERSION, forbid, help_or_version, require};
-use crate::kafka::groups::options as of_groups;
-use crate::kafka::groups::resets::{TARGETS, at_most_one};
-use crate::kafka::groups::streams_act::act;
-use crate::kafka::tool::{Grammar, Tool};
+use crate::action_error::ActionError;
+use crate::cluster::block_on;
+use crate::grammar::jopt::{Opt, Options, Type, parse};
+use crate::grammar::options;
+use crate::grammar::usage::{HELP, Stop, Streams, VERSION, forbid, help_or_version, require};
+use crate::groups::options as of_groups;
+use crate::groups::resets::{TARGETS, at_most_one};
+use crate::groups::streams_act::act;
+use crate::tool::{Grammar, Tool};
 
 /// `kafka-streams-groups`.
-pub(in crate::kafka) const TOOL: Tool = Tool {
+pub(crate) const TOOL: Tool = Tool {
     name: "kafka-streams-groups",
     classes: &["org.apache.kafka.tools.streams.StreamsGroupCommand"],
     grammar: Grammar::Jopt(OPTIONS),

@@ -5,17 +5,17 @@ use std::time::Duration;
 
 use serde_json::json;
 
-use crate::kafka::action_error::{ActionError, EXECUTION, RUNTIME, misused};
-use crate::kafka::answer;
-use crate::kafka::cluster::{Failure, connect};
-use crate::kafka::grammar::jopt::{OptionError, Options};
-use crate::kafka::grammar::usage::{Stop, Streams};
-use crate::kafka::groups::consumer::DESCRIBED;
-use crate::kafka::groups::offset_deletion;
-use crate::kafka::groups::resets::{Moved, NoTarget, carry_out, export, in_order, no_target, target, tell_active};
-use crate::kafka::groups::streams_text as text;
-use crate::kafka::groups::streams_topology;
-use crate::kafka::java::{hash_map_order, partition_map_order};
+use crate::action_error::{ActionError, EXECUTION, RUNTIME, misused};
+use crate::answer;
+use crate::cluster::{Failure, connect};
+use crate::grammar::jopt::{OptionError, Options};
+use crate::grammar::usage::{Stop, Streams};
+use crate::groups::consumer::DESCRIBED;
+use crate::groups::offset_deletion;
+use crate::groups::resets::{Moved, NoTarget, carry_out, export, in_order, no_target, target, tell_active};
+use crate::groups::streams_text as text;
+use crate::groups::streams_topology;
+use crate::java::{hash_map_order, partition_map_order};
 use logbus_client::{At, ClientError, Cluster};
 use logbus_model::ErrorCode;
 use logbus_ops::groups::reset::{ResetTo, Scope};
@@ -39,7 +39,7 @@ fn misspelt(error: OptionError) -> ActionError {
 }
 
 /// Does what the options ask for.
-pub(in crate::kafka) async fn act(options: &Options, out: &mut Streams<'_>) -> Result<(), ActionError> {
+pub(crate) async fn act(options: &Options, out: &mut Streams<'_>) -> Result<(), ActionError> {
     let timeout: i64 = options.number("timeout").map_err(misspelt)?.unwrap_or(30_000);
     // Read before anything is asked, whatever they are for.
     options.number::<i64>("to-offset").map_err(misspelt)?;

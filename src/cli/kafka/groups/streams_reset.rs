@@ -4,14 +4,14 @@ mod positions;
 
 use std::time::Duration;
 
-use crate::kafka::action_error::ActionError;
-use crate::kafka::answer;
-use crate::kafka::cluster::{Failure, block_on, client_config, load};
-use crate::kafka::grammar::jopt::{Opt, Options, Type, parse};
-use crate::kafka::grammar::usage::{HELP, Stop, Streams, VERSION, forbid, help_or_version};
-use crate::kafka::groups::options as of_groups;
-use crate::kafka::java::{hash_map_order, partition_map_order};
-use crate::kafka::tool::{Grammar, Tool};
+use crate::action_error::ActionError;
+use crate::answer;
+use crate::cluster::{Failure, block_on, client_config, load};
+use crate::grammar::jopt::{Opt, Options, Type, parse};
+use crate::grammar::usage::{HELP, Stop, Streams, VERSION, forbid, help_or_version};
+use crate::groups::options as of_groups;
+use crate::java::{hash_map_order, partition_map_order};
+use crate::tool::{Grammar, Tool};
 use logbus_client::{At, Cluster, Properties, Topics};
 use logbus_model::ErrorCode;
 use logbus_ops::groups::streams::is_internal_topic;
@@ -20,7 +20,7 @@ use logbus_ops::groups::{self, DescribedGroup, Member};
 use logbus_ops::{OpsError, topics};
 
 /// `kafka-streams-application-reset`.
-pub(in crate::kafka) const TOOL: Tool = Tool {
+pub(crate) const TOOL: Tool = Tool {
     name: "kafka-streams-application-reset",
     classes: &["org.apache.kafka.tools.StreamsResetter", "kafka.tools.StreamsResetter"],
     grammar: Grammar::Jopt(OPTIONS),

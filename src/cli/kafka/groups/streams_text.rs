@@ -4,7 +4,7 @@ use std::io::{self, Write};
 
 use serde_json::{Value, json};
 
-use crate::kafka::cluster::Failure;
+use crate::cluster::Failure;
 use logbus_client::At;
 use logbus_ops::groups::streams::{StreamsGroup, StreamsMember, TaskIds};
 use logbus_ops::groups::{ListedGroup, PartitionLag};
@@ -15,7 +15,7 @@ const NOTHING: &str = "-";
 const STATES: [&str; 6] = ["Empty", "NotReady", "Stable", "Assigning", "Reconciling", "Dead"];
 
 /// Reads the list of `--state`.
-pub(in crate::kafka) fn states(words: &str) -> Result<Vec<String>, String> {
+pub(crate) fn states(words: &str) -> Result<Vec<String>, String> {
     let read =
         |word: &str| STATES.iter().find(|state| state.eq_ignore_ascii_case(word.trim())).map(|s| (*s).to_owned());
     words
@@ -26,7 +26,7 @@ pub(in crate::kafka) fn states(words: &str) -> Result<Vec<String>, String> {
 }
 
 /// A group as `groups describe` has it, with what only streams groups have.
-pub(in crate::kafka) fn described(group: &StreamsGroup, offsets: Option<&[PartitionLag]>) -> Value {
+pub(crate) fn described(group: &StreamsGroup, offsets: Option<&[PartitionLag]>) -> Value {
     let mut whole = serde_json::to_value(group.clone().into_described()).unwrap_or_default();
     let members = whole.get_mut("members").and_then(Value::as_array_mut).into_iter().flatten();
     for (fields, member) in members.filter_map(Value::as_object_mut).zip(&group.members) {
@@ -50,7 +50,7 @@ fn widest<'a>(least: usize, cells: impl IntoIterator<Item = &'a str>) -> usize {
 }
 
 /// `--list --state`.
-pub(in crate::kafka) fn print_list(groups: &[ListedGroup], out: &mut dyn Write) -> io::Result<()> {
+pub(crate) fn print_list(groups: &[ListedGroup], out: &mut dyn Write) -> io::Result<()> {
     let width = widest(15, groups.iter().map(|group| group.group.as_str()));
     writeln!(out, "{:width$} STATE", "GROUP")?;
     groups.iter().try_for_each(|group| {
@@ -96,7 +96,7 @@ fn assignment(member: &StreamsMember, with_target: bool) -> String {
 }
 
 /// `--describe --members`.
-pub(in crate::kafka) fn print_members(group: &StreamsGroup, verbose: bool, out: &mut dyn Write) -> io::Result<()> {
+pub(crate) fn print_members(group: &StreamsGroup, verbose: bool, out: &mut dyn Write) -> io::Result<()> {
     if !is_shown(group) {
         return Ok(());
     }
@@ -143,7 +143,7 @@ pub(in crate::kafka) fn print_members(group: &StreamsGroup, verbose: bool, out: 
 }
 
 /// `--describe --state`.
-pub(in crate::kafka) fn print_state(group: &StreamsGroup, verbose: bool, out: &mut dyn Write) -> io::Result<()> {
+pub(crate) fn print_state(group: &StreamsGroup, verbose: bool, out: &mut dyn Write) -> io::Result<()> {
     remark(group, out)?;
     let coordinator = format!("{} ({})", group.coordinator_address, group.coordinator);
     let (name, at) = (widest(15, [group.group.as_str()]), widest(25, [coordinator.as_str()]));
@@ -164,7 +164,7 @@ pub(in crate::kafka) fn print_state(group: &StreamsGroup, verbose: bool, out: &m
 }
 
 /// `--describe`, or `--describe --offsets`.
-pub(in crate::kafka) fn print_offsets(
+pub(crate) fn print_offsets(
     group: &StreamsGroup,
     rows: &[PartitionLag],
     verbose: bool,
@@ -199,7 +199,7 @@ pub(in crate::kafka) fn print_offsets(
 }
 
 /// `--reset-offsets`.
-pub(in crate::kafka) fn print_reset(groups: &[(String, Vec<(At, i64)>)], out: &mut dyn Write) -> io::Result<()> {
+pub(crate) fn print_reset(groups: &[(String, Vec<(At, i64)>)], out: &mut dyn Write) -> io::Result<()> {
     let mut line = |group: &str, topic: &str, partition: &str, offset: &str| {
         write!(out, "\n{group:<30} {topic:<30} {partition:<10} {offset:<15}")
     };
@@ -215,11 +215,7 @@ pub(in crate::kafka) fn print_reset(groups: &[(String, Vec<(At, i64)>)], out: &m
 }
 
 /// `--delete`.
-pub(in crate::kafka) fn print_deleted(
-    gone: &[String],
-    kept: &[(String, Failure)],
-    out: &mut dyn Write,
-) -> io::Result<()> {
+pub(crate) fn print_deleted(gone: &[String], kept: &[(String, Failure)], out: &mut dyn Write) -> io::Result<()> {
     let names = gone.join("', '");
     if kept.is_empty() {
         return writeln!(out, "Deletion of requested streams groups ('{names}') was successful.");
@@ -235,11 +231,7 @@ pub(in crate::kafka) fn print_deleted(
 }
 
 /// What became of the topics of groups that are gone.
-pub(in crate::kafka) fn print_internal(
-    groups: &[&str],
-    unfinished: &[(String, Failure)],
-    out: &mut dyn Write,
-) -> io::Result<()> {
+pub(crate) fn print_internal(groups: &[&str], unfinished: &[(String, Failure)], out: &mut dyn Write) -> io::Result<()> {
     if unfinished.is_empty() {
         return writeln!(
             out,

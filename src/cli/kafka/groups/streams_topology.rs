@@ -8,7 +8,7 @@ const SOURCE: i8 = 1;
 const SINK: i8 = 3;
 
 /// The whole text.
-pub(in crate::kafka) fn text(topology: &TopologyDescription) -> String {
+pub(crate) fn text(topology: &TopologyDescription) -> String {
     let mut out = "Topologies:\n".to_owned();
     for part in &topology.subtopologies {
         out.push_str(&format!("   Sub-topology: {}\n", part.subtopology_id));

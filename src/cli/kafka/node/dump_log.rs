@@ -7,18 +7,18 @@ use std::io::Write;
 use std::path::Path;
 
 use self::indexes::{Findings, dump_index, dump_producer_snapshot, dump_time_index, dump_transaction_index};
-use crate::dump_log::lines::{self, partition_of};
-use crate::kafka::answer;
-use crate::kafka::grammar::jopt::{Opt, Options, Type, parse};
-use crate::kafka::grammar::usage::{HELP, Stop, Streams, VERSION, help_or_version, require};
-use crate::kafka::tool::{Grammar, Tool};
+use crate::answer;
+use crate::grammar::jopt::{Opt, Options, Type, parse};
+use crate::grammar::usage::{HELP, Stop, Streams, VERSION, help_or_version, require};
+use crate::tool::{Grammar, Tool};
+use logbus_cli_common::dump_json::{self, partition_of};
 use logbus_offline::dump::{
     Batch, Control, DECOMPRESSED_LIMIT, Decoder, DumpError, Entries, Filter, Plain, RecordView, control_record,
 };
 use logbus_wire::batch::{BatchError, ControlRecordType};
 
 /// `kafka-dump-log`.
-pub(in crate::kafka) const TOOL: Tool = Tool {
+pub(crate) const TOOL: Tool = Tool {
     name: "kafka-dump-log",
     classes: &["org.apache.kafka.tools.DumpLogSegments", "kafka.tools.DumpLogSegments"],
     grammar: Grammar::Jopt(OPTIONS),
@@ -297,7 +297,7 @@ fn dump_batch(
     }
     let mut shown = !how.filter.asks_records();
     if shown {
-        answer::line(|| lines::batch_json(&how.partition, &batch, position));
+        answer::line(|| dump_json::batch_json(&how.partition, &batch, position));
         print_batch(&batch, position, out)?;
     }
     if !how.deep {
@@ -312,13 +312,13 @@ fn dump_batch(
             return Ok(());
         }
         if !std::mem::replace(&mut shown, true) {
-            answer::line(|| lines::batch_json(&how.partition, &batch, position));
+            answer::line(|| dump_json::batch_json(&how.partition, &batch, position));
             print_batch(&batch, position, out)?;
         }
         if answer::is_json() {
             let control = if batch.is_control() { Some(control_record(&record).map_err(broken)?) } else { None };
             let decoder = how.contents.then_some(how.decoder);
-            let document = lines::record_json(&how.partition, &batch, &record, control, decoder);
+            let document = dump_json::record_json(&how.partition, &batch, &record, control, decoder);
             let document = document.map_err(|text| Stop::uncaught("java.lang.RuntimeException", text))?;
             answer::line(|| document);
         }

@@ -5,15 +5,15 @@
 
 use std::path::Path;
 
-use crate::kafka::grammar::argparse::{Argument, Group, Parser, Refused, Type};
-use crate::kafka::grammar::usage::{KAFKA_VERSION, Stop, Streams};
-use crate::kafka::tool::{Grammar, Tool};
-use crate::prompt::converse;
+use crate::grammar::argparse::{Argument, Group, Parser, Refused, Type};
+use crate::grammar::usage::{KAFKA_VERSION, Stop, Streams};
+use crate::tool::{Grammar, Tool};
+use logbus_cli_common::prompt::converse;
 use logbus_offline::dump::DumpError;
 use logbus_offline::metadata_tree::{Reply, Shell, TreeError, load};
 
 /// `kafka-metadata-shell`.
-pub(in crate::kafka) const TOOL: Tool = Tool {
+pub(crate) const TOOL: Tool = Tool {
     name: "kafka-metadata-shell",
     classes: &["org.apache.kafka.shell.MetadataShell"],
     grammar: Grammar::Options(&PARSER),
@@ -24,7 +24,7 @@ pub(in crate::kafka) const TOOL: Tool = Tool {
 };
 
 /// `kafka-metadata`.
-pub(in crate::kafka) const METADATA: Tool = Tool {
+pub(crate) const METADATA: Tool = Tool {
     name: "kafka-metadata",
     classes: &[],
     grammar: Grammar::Options(&PARSER),
@@ -34,7 +34,7 @@ pub(in crate::kafka) const METADATA: Tool = Tool {
     run,
 };
 
-pub(in crate::kafka) const PARSER: Parser = Parser {
+pub(crate) const PARSER: Parser = Parser {
     prog: "kafka-metadata-shell",
     description: "The Apache Kafka metadata shell",
     arguments: &[

@@ -7,13 +7,13 @@ use std::process::{Command, Stdio};
 
 use serde_json::{Map, json};
 
-use crate::kafka::answer;
-use crate::kafka::grammar::jopt::{Opt, Type, parse};
-use crate::kafka::grammar::usage::{KAFKA_VERSION, Stop, Streams, key_values, log4j};
-use crate::kafka::tool::{Grammar, Tool};
+use crate::answer;
+use crate::grammar::jopt::{Opt, Type, parse};
+use crate::grammar::usage::{KAFKA_VERSION, Stop, Streams, key_values, log4j};
+use crate::tool::{Grammar, Tool};
 
 /// `kafka-server-start`.
-pub(in crate::kafka) const TOOL: Tool = Tool {
+pub(crate) const TOOL: Tool = Tool {
     name: "kafka-server-start",
     classes: &["kafka.Kafka"],
     grammar: Grammar::Jopt(OPTIONS),

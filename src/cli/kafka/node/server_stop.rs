@@ -2,13 +2,13 @@
 
 use std::path::Path;
 
-use crate::kafka::answer;
-use crate::kafka::grammar::usage::{Stop, Streams};
-use crate::kafka::tool::{Grammar, Tool};
+use crate::answer;
+use crate::grammar::usage::{Stop, Streams};
+use crate::tool::{Grammar, Tool};
 use logbus_machine::local_brokers::{self, LocalBroker};
 
 /// `kafka-server-stop`.
-pub(in crate::kafka) const TOOL: Tool = Tool {
+pub(crate) const TOOL: Tool = Tool {
     name: "kafka-server-stop",
     classes: &[],
     grammar: Grammar::None,

@@ -6,13 +6,13 @@ use std::path::{Path, PathBuf};
 
 use serde_json::json;
 
-use crate::kafka::answer;
-use crate::kafka::cluster::features::{DEPENDENCIES_HELP, VERSION_MAPPING_HELP, dependencies, version_mapping};
-use crate::kafka::grammar::argparse::{Argument, Group, Parser, Type};
-use crate::kafka::grammar::commands::{Command, Commands};
-use crate::kafka::grammar::usage::{Stop, Streams};
-use crate::kafka::node::storage_format::{self, parse_level};
-use crate::kafka::tool::{Grammar, Tool};
+use crate::answer;
+use crate::cluster::features::{DEPENDENCIES_HELP, VERSION_MAPPING_HELP, dependencies, version_mapping};
+use crate::grammar::argparse::{Argument, Group, Parser, Type};
+use crate::grammar::commands::{Command, Commands};
+use crate::grammar::usage::{Stop, Streams};
+use crate::node::storage_format::{self, parse_level};
+use crate::tool::{Grammar, Tool};
 use logbus_client::read_text;
 use logbus_client::text_file::{how_to_save, not_text, reason};
 use logbus_config::BrokerConfig;
@@ -20,7 +20,7 @@ use logbus_log::files::MetaProperties;
 use logbus_model::{Properties, Uuid, text};
 
 /// `kafka-storage`.
-pub(in crate::kafka) const TOOL: Tool = Tool {
+pub(crate) const TOOL: Tool = Tool {
     name: "kafka-storage",
     classes: &["kafka.tools.StorageTool"],
     grammar: Grammar::Commands(&COMMANDS),
@@ -36,7 +36,7 @@ const COMMAND: Parser =
 const CONFIG: Argument =
     Argument::one(&["--config", "-c"], Type::String, "CONFIG", "The node's server.properties.").required();
 
-pub(in crate::kafka) const COMMANDS: Commands = Commands {
+pub(crate) const COMMANDS: Commands = Commands {
     parser: Parser {
         prog: PROG,
         description: "The Kafka storage tool.",
@@ -196,7 +196,7 @@ fn read_config(file: &str) -> Result<BrokerConfig, Stop> {
 }
 
 /// Every directory of the node once, the metadata log's among them.
-pub(in crate::kafka) fn directories(config: &BrokerConfig) -> Vec<PathBuf> {
+pub(crate) fn directories(config: &BrokerConfig) -> Vec<PathBuf> {
     let mut all = config.log_dirs();
     if !all.contains(&config.metadata_log_dir()) {
         all.push(config.metadata_log_dir());

@@ -4,11 +4,11 @@ use std::collections::BTreeMap;
 use std::io::Write;
 use std::path::{Path, PathBuf};
 
-use crate::kafka::answer;
-use crate::kafka::grammar::argparse::Namespace;
-use crate::kafka::grammar::usage::Stop;
-use crate::kafka::java::{hash_map_order, hash_map_order_copied};
-use crate::kafka::node::storage_scram;
+use crate::answer;
+use crate::grammar::argparse::Namespace;
+use crate::grammar::usage::Stop;
+use crate::java::{hash_map_order, hash_map_order_copied};
+use crate::node::storage_scram;
 use logbus_config::{BrokerConfig, Role};
 use logbus_log::files::META_PROPERTIES_FILE;
 use logbus_log::storage::{FormatError, FormatRequest, InitialVoter, VoterEndpoint, format_with_voters};
@@ -23,7 +23,7 @@ use logbus_wire::records::metadata::{FeatureLevelRecord, MetadataRecord};
 const SCRAM_SINCE: i16 = 11;
 
 /// Formats the directories of `config` as the options say.
-pub(in crate::kafka) fn run(config: &BrokerConfig, options: &Namespace, out: &mut dyn Write) -> Result<(), Stop> {
+pub(crate) fn run(config: &BrokerConfig, options: &Namespace, out: &mut dyn Write) -> Result<(), Stop> {
     let failed = |text: &str| Err(Stop::Failure(text.to_owned()));
     let level = match options.value("--release-version") {
         None => LATEST_METADATA_VERSION,
@@ -250,7 +250,7 @@ fn parse_voters(text: &str, listener: &str) -> Result<Vec<InitialVoter>, String>
 }
 
 /// Reads `feature=level` as this tool does.
-pub(in crate::kafka) fn parse_level(word: &str) -> Result<(String, i16), String> {
+pub(crate) fn parse_level(word: &str) -> Result<(String, i16), String> {
     let wrong =
         || format!("Invalid feature format: {word}. Expected format: 'feature=version' (e.g. 'group.version=1')");
     let (name, level) = word.split_once('=').ok_or_else(wrong)?;
@@ -261,7 +261,7 @@ pub(in crate::kafka) fn parse_level(word: &str) -> Result<(String, i16), String>
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::kafka::grammar::usage::Streams;
+    use crate::grammar::usage::Streams;
     use logbus_log::LogError;
     use logbus_log::storage::{CheckpointRecord, read_checkpoint};
 
@@ -286,7 +286,7 @@ mod tests {
             let mut words: Vec<String> = line.split_whitespace().map(str::to_owned).collect();
             words.extend(["-c".to_owned(), file]);
             let mut out = Vec::new();
-            let result = crate::kafka::node::storage::run(&words, &mut Streams { out: &mut out, err: &mut Vec::new() });
+            let result = crate::node::storage::run(&words, &mut Streams { out: &mut out, err: &mut Vec::new() });
             let text = String::from_utf8(out).unwrap();
             (result, text.replace(&self.0.path().join("d").display().to_string(), "DIR"))
         }

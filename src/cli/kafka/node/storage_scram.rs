@@ -11,7 +11,7 @@ use logbus_wire::records::metadata::UserScramCredentialRecord;
 ///
 /// # Errors
 /// What is wrong, in the tool's words.
-pub(in crate::kafka) fn parse(word: &str) -> Result<UserScramCredentialRecord, String> {
+pub(crate) fn parse(word: &str) -> Result<UserScramCredentialRecord, String> {
     let word = word.trim();
     let (name, list) =
         word.split_once('=').ok_or_else(|| format!("Failed to find equals sign in SCRAM argument '{word}'"))?;
@@ -90,7 +90,7 @@ fn fresh_salt() -> Vec<u8> {
 }
 
 /// As the record's `toString`: Java's bytes have signs.
-pub(in crate::kafka) fn text(record: &UserScramCredentialRecord) -> String {
+pub(crate) fn text(record: &UserScramCredentialRecord) -> String {
     let list = |bytes: &[u8]| {
         let signed: Vec<String> = bytes.iter().map(|byte| byte.cast_signed().to_string()).collect();
         format!("[{}]", signed.join(", "))

@@ -8,11 +8,11 @@ use std::io::BufRead;
 
 use serde_json::{Map, Value, json};
 
-use crate::kafka::answer;
-use crate::kafka::cluster::{Failure, block_on};
-use crate::kafka::grammar::usage::{Stop, Streams};
-use crate::kafka::tool::{Grammar, Tool};
-use crate::lines;
+use crate::answer;
+use crate::cluster::{Failure, block_on};
+use crate::grammar::usage::{Stop, Streams};
+use crate::tool::{Grammar, Tool};
+use logbus_cli_common::lines;
 use logbus_client::{Broker, ClientConfig, Cluster, Properties, Topics};
 use logbus_ops::cluster::Side;
 use logbus_ops::configs::{self, Resource};
@@ -20,7 +20,7 @@ use logbus_ops::topics::{self, DescribedTopic};
 use logbus_ops::{OpsError, quorum};
 
 /// `zookeeper-shell`.
-pub(in crate::kafka) const TOOL: Tool = Tool {
+pub(crate) const TOOL: Tool = Tool {
     name: "zookeeper-shell",
     classes: &["org.apache.zookeeper.ZooKeeperMainWithTlsSupportForKafka", "org.apache.zookeeper.ZooKeeperMain"],
     grammar: Grammar::None,

@@ -4,17 +4,17 @@ use std::collections::BTreeMap;
 
 use serde_json::{Value, json};
 
-use crate::kafka::answer;
-use crate::kafka::cluster::{Failure, block_on, connect, unread};
-use crate::kafka::grammar::jopt::{Opt, Type, parse};
-use crate::kafka::grammar::usage::{HELP, Stop, Streams, VERSION, help_or_version, require};
-use crate::kafka::java::{partition_map_order, partition_map_order_sized};
-use crate::kafka::tool::{Grammar, Tool};
+use crate::answer;
+use crate::cluster::{Failure, block_on, connect, unread};
+use crate::grammar::jopt::{Opt, Type, parse};
+use crate::grammar::usage::{HELP, Stop, Streams, VERSION, help_or_version, require};
+use crate::java::{partition_map_order, partition_map_order_sized};
+use crate::tool::{Grammar, Tool};
 use logbus_client::{At, read_text};
 use logbus_ops::records;
 
 /// `kafka-delete-records`.
-pub(in crate::kafka) const TOOL: Tool = Tool {
+pub(crate) const TOOL: Tool = Tool {
     name: "kafka-delete-records",
     classes: &["org.apache.kafka.tools.DeleteRecordsCommand", "kafka.admin.DeleteRecordsCommand"],
     grammar: Grammar::Jopt(OPTIONS),

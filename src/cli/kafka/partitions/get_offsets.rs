@@ -2,18 +2,18 @@
 
 use std::collections::BTreeSet;
 
-use crate::kafka::answer;
-use crate::kafka::cluster::{Failure, block_on, connect, vouch};
-use crate::kafka::grammar::jopt::{Opt, OptionError, Options, Type, parse};
-use crate::kafka::grammar::usage::{HELP, Stop, Streams, VERSION, help_or_version, require};
-use crate::kafka::java::{TopicPattern, plain_addresses};
-use crate::kafka::tool::{Grammar, Tool};
+use crate::answer;
+use crate::cluster::{Failure, block_on, connect, vouch};
+use crate::grammar::jopt::{Opt, OptionError, Options, Type, parse};
+use crate::grammar::usage::{HELP, Stop, Streams, VERSION, help_or_version, require};
+use crate::java::{TopicPattern, plain_addresses};
+use crate::tool::{Grammar, Tool};
 use logbus_client::{Isolation, OffsetAt};
 use logbus_model::TimestampMs;
 use logbus_ops::offsets;
 
 /// `kafka-get-offsets`.
-pub(in crate::kafka) const TOOL: Tool = Tool {
+pub(crate) const TOOL: Tool = Tool {
     name: "kafka-get-offsets",
     classes: &["org.apache.kafka.tools.GetOffsetShell", "kafka.tools.GetOffsetShell"],
     grammar: Grammar::Jopt(OPTIONS),

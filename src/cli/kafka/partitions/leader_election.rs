@@ -2,17 +2,17 @@
 
 use std::io::Write;
 
-use crate::kafka::answer;
-use crate::kafka::cluster::{Failure, block_on, client_config, load, unread};
-use crate::kafka::grammar::jopt::{Opt, OptionError, Options, Type, parse};
-use crate::kafka::grammar::usage::{HELP, KAFKA_VERSION, Stop, Streams, VERSION};
-use crate::kafka::java::partition_map_order;
-use crate::kafka::tool::{Grammar, Tool};
+use crate::answer;
+use crate::cluster::{Failure, block_on, client_config, load, unread};
+use crate::grammar::jopt::{Opt, OptionError, Options, Type, parse};
+use crate::grammar::usage::{HELP, KAFKA_VERSION, Stop, Streams, VERSION};
+use crate::java::partition_map_order;
+use crate::tool::{Grammar, Tool};
 use logbus_client::{Cluster, Properties, read_text};
 use logbus_ops::elections::{self, Election, ElectionOutcome, ElectionType};
 
 /// `kafka-leader-election`.
-pub(in crate::kafka) const TOOL: Tool = Tool {
+pub(crate) const TOOL: Tool = Tool {
     name: "kafka-leader-election",
     classes: &["org.apache.kafka.tools.LeaderElectionCommand", "kafka.admin.LeaderElectionCommand"],
     grammar: Grammar::Jopt(OPTIONS),

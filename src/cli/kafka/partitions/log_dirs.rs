@@ -4,17 +4,17 @@ use std::collections::BTreeMap;
 
 use serde_json::{Value, json};
 
-use crate::kafka::answer;
-use crate::kafka::cluster::{Failure, block_on, connect, vouch};
-use crate::kafka::grammar::jopt::{Opt, OptionError, Options, Type, parse};
-use crate::kafka::grammar::usage::{HELP, Stop, Streams, VERSION, help_or_version, require};
-use crate::kafka::java::{hash_map_order, partition_map_order};
-use crate::kafka::tool::{Grammar, Tool};
+use crate::answer;
+use crate::cluster::{Failure, block_on, connect, vouch};
+use crate::grammar::jopt::{Opt, OptionError, Options, Type, parse};
+use crate::grammar::usage::{HELP, Stop, Streams, VERSION, help_or_version, require};
+use crate::java::{hash_map_order, partition_map_order};
+use crate::tool::{Grammar, Tool};
 use logbus_client::Topics;
 use logbus_ops::log_dirs::{self, LogDirDescription};
 
 /// `kafka-log-dirs`.
-pub(in crate::kafka) const TOOL: Tool = Tool {
+pub(crate) const TOOL: Tool = Tool {
     name: "kafka-log-dirs",
     classes: &["org.apache.kafka.tools.LogDirsCommand", "kafka.admin.LogDirsCommand"],
     grammar: Grammar::Jopt(OPTIONS),

@@ -9,13 +9,13 @@ use serde_json::json;
 
 use self::execute::{cancel, execute};
 use self::generate::generate;
-use crate::kafka::answer;
-use crate::kafka::cluster::{self, Failure, block_on, resolved};
-use crate::kafka::grammar::jopt::{Opt, OptionError, Options, Type, parse};
-use crate::kafka::grammar::usage::{HELP, Stop, Streams, VERSION, help_or_version, require};
-use crate::kafka::java::{hash_map_order, number_set_order};
-use crate::kafka::partitions::reassign_text as text;
-use crate::kafka::tool::{Grammar, Tool};
+use crate::answer;
+use crate::cluster::{self, Failure, block_on, resolved};
+use crate::grammar::jopt::{Opt, OptionError, Options, Type, parse};
+use crate::grammar::usage::{HELP, Stop, Streams, VERSION, help_or_version, require};
+use crate::java::{hash_map_order, number_set_order};
+use crate::partitions::reassign_text as text;
+use crate::tool::{Grammar, Tool};
 use logbus_client::text_file::reason;
 use logbus_client::{At, ClientError, Cluster, Properties, Target, Topics, read_text};
 use logbus_model::ErrorCode;
@@ -27,7 +27,7 @@ use logbus_ops::reassign::throttle;
 use logbus_wire::messages::describe_cluster::DescribeClusterRequest;
 
 /// `kafka-reassign-partitions`.
-pub(in crate::kafka) const TOOL: Tool = Tool {
+pub(crate) const TOOL: Tool = Tool {
     name: "kafka-reassign-partitions",
     classes: &["org.apache.kafka.tools.reassign.ReassignPartitionsCommand", "kafka.admin.ReassignPartitionsCommand"],
     grammar: Grammar::Jopt(OPTIONS),

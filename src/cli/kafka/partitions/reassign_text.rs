@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use crate::kafka::cluster::Failure;
+use crate::cluster::Failure;
 use logbus_client::At;
 use logbus_model::SortRows as _;
 use logbus_ops::reassign::file::PlanFileError;
@@ -10,45 +10,45 @@ use logbus_ops::reassign::name;
 use logbus_ops::reassign::requests::{Moving, OnDisk};
 
 /// Between a list and its end.
-pub(in crate::kafka) const IN_THE_WAY: &str = "Cannot execute because there is an existing partition assignment.  Use --additional to override this and create a new partition assignment in addition to the existing one. The --additional flag can also be used to change the throttle by resubmitting the current reassignment.";
+pub(crate) const IN_THE_WAY: &str = "Cannot execute because there is an existing partition assignment.  Use --additional to override this and create a new partition assignment in addition to the existing one. The --additional flag can also be used to change the throttle by resubmitting the current reassignment.";
 
 /// Printed whenever a throttle is set.
-pub(in crate::kafka) const VERIFY_LATER: &str =
+pub(crate) const VERIFY_LATER: &str =
     "Warning: You must run --verify periodically, until the reassignment completes, to ensure the throttle is removed.";
 
 /// `s` unless there is one.
-pub(in crate::kafka) fn plural(count: usize) -> &'static str {
+pub(crate) fn plural(count: usize) -> &'static str {
     if count == 1 { "" } else { "s" }
 }
 
 /// `t-0,t-1`.
-pub(in crate::kafka) fn names<'a>(partitions: impl Iterator<Item = &'a At>) -> String {
+pub(crate) fn names<'a>(partitions: impl Iterator<Item = &'a At>) -> String {
     partitions.map(name).collect::<Vec<_>>().join(",")
 }
 
 /// `1,2,3`.
-pub(in crate::kafka) fn ids(ids: &[i32]) -> String {
+pub(crate) fn ids(ids: &[i32]) -> String {
     ids.iter().map(i32::to_string).collect::<Vec<_>>().join(",")
 }
 
 /// `t-0-2`: a replica, as Kafka names one.
-pub(in crate::kafka) fn replica((at, id): &(At, i32)) -> String {
+pub(crate) fn replica((at, id): &(At, i32)) -> String {
     format!("{}-{id}", name(at))
 }
 
 /// How a partition stands against what was asked for.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(in crate::kafka) struct State {
+pub(crate) struct State {
     /// The replicas that it has.
-    pub(in crate::kafka) current: Vec<i32>,
+    pub(crate) current: Vec<i32>,
     /// Those that were asked for.
-    pub(in crate::kafka) target: Vec<i32>,
+    pub(crate) target: Vec<i32>,
     /// Whether nothing moves it.
-    pub(in crate::kafka) done: bool,
+    pub(crate) done: bool,
 }
 
 /// The answer of `--verify` about partitions.
-pub(in crate::kafka) fn states(states: &BTreeMap<At, State>) -> String {
+pub(crate) fn states(states: &BTreeMap<At, State>) -> String {
     let mut lines = vec!["Status of partition reassignment:".to_owned()];
     for (at, state) in states {
         lines.push(if !state.done {
@@ -68,10 +68,7 @@ pub(in crate::kafka) fn states(states: &BTreeMap<At, State>) -> String {
 }
 
 /// The answer of `--verify` about log directories; in the tool's order, brokers first.
-pub(in crate::kafka) fn log_dir_states(
-    wanted: &BTreeMap<(At, i32), String>,
-    found: &BTreeMap<(At, i32), OnDisk>,
-) -> String {
+pub(crate) fn log_dir_states(wanted: &BTreeMap<(At, i32), String>, found: &BTreeMap<(At, i32), OnDisk>) -> String {
     let mut order: Vec<_> = wanted.iter().collect();
     order.sort_rows_by_key(|((at, id), _)| (*id, at));
     let line = |(key, target): (&(At, i32), &String)| {
@@ -99,7 +96,7 @@ pub(in crate::kafka) fn log_dir_states(
 }
 
 /// The answer of `--list`.
-pub(in crate::kafka) fn listed(moving: &BTreeMap<At, Moving>) -> String {
+pub(crate) fn listed(moving: &BTreeMap<At, Moving>) -> String {
     if moving.is_empty() {
         return "No partition reassignments found.".to_owned();
     }
@@ -114,7 +111,7 @@ pub(in crate::kafka) fn listed(moving: &BTreeMap<At, Moving>) -> String {
 }
 
 /// The Java exception for a plan that cannot be used.
-pub(in crate::kafka) fn of_plan(error: &PlanFileError) -> Failure {
+pub(crate) fn of_plan(error: &PlanFileError) -> Failure {
     const OPERATION: &str = "org.apache.kafka.tools.AdminOperationException";
     match error {
         // Jackson tells a field that is missing from text that is no JSON.

@@ -4,18 +4,18 @@ use std::time::{Duration, Instant};
 
 use serde_json::{Value, json};
 
-use crate::kafka::answer;
-use crate::kafka::cluster::{Failure, block_on, client_config};
-use crate::kafka::grammar::jopt::{Opt, OptionError, Type, parse};
-use crate::kafka::grammar::usage::{HELP, Stop, Streams, VERSION, help_or_version, log4j, require};
-use crate::kafka::java::{TopicPattern, partition_map_order, plain_addresses};
-use crate::kafka::tool::{Grammar, Tool};
+use crate::answer;
+use crate::cluster::{Failure, block_on, client_config};
+use crate::grammar::jopt::{Opt, OptionError, Type, parse};
+use crate::grammar::usage::{HELP, Stop, Streams, VERSION, help_or_version, log4j, require};
+use crate::java::{TopicPattern, partition_map_order, plain_addresses};
+use crate::tool::{Grammar, Tool};
 use logbus_client::{At, Cluster, OffsetAt, Properties};
 use logbus_model::TimestampMs;
 use logbus_ops::replica_verification::{Difference, FetchLimits, Verification, Verified};
 
 /// `kafka-replica-verification`.
-pub(in crate::kafka) const TOOL: Tool = Tool {
+pub(crate) const TOOL: Tool = Tool {
     name: "kafka-replica-verification",
     classes: &["org.apache.kafka.tools.ReplicaVerificationTool", "kafka.tools.ReplicaVerificationTool"],
     grammar: Grammar::Jopt(OPTIONS),

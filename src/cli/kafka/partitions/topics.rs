@@ -8,21 +8,21 @@ use std::io::{self, Write};
 use serde_json::json;
 
 use self::describe::describe;
-use crate::kafka::action_error::ActionError;
-use crate::kafka::answer;
-use crate::kafka::cluster::{Failure, STILL_UNRESOLVED, block_on, connect, vouch};
-use crate::kafka::grammar::jopt::{Opt, OptionError, Options, Type, parse};
-use crate::kafka::grammar::options;
-use crate::kafka::grammar::usage::{HELP, Stop, Streams, VERSION, forbid, help_or_version, log4j, require};
-use crate::kafka::java::TopicPattern;
-use crate::kafka::tool::{Grammar, Tool};
+use crate::action_error::ActionError;
+use crate::answer;
+use crate::cluster::{Failure, STILL_UNRESOLVED, block_on, connect, vouch};
+use crate::grammar::jopt::{Opt, OptionError, Options, Type, parse};
+use crate::grammar::options;
+use crate::grammar::usage::{HELP, Stop, Streams, VERSION, forbid, help_or_version, log4j, require};
+use crate::java::TopicPattern;
+use crate::tool::{Grammar, Tool};
 use logbus_client::{Cluster, Topics};
 use logbus_model::{ErrorCode, SortRows as _};
 use logbus_ops::Outcome;
 use logbus_ops::topics::{self, NewPartitions, NewTopic, PartitionProblem};
 
 /// `kafka-topics`.
-pub(in crate::kafka) const TOOL: Tool = Tool {
+pub(crate) const TOOL: Tool = Tool {
     name: "kafka-topics",
     classes: &["org.apache.kafka.tools.TopicCommand", "kafka.admin.TopicCommand"],
     grammar: Grammar::Jopt(OPTIONS),

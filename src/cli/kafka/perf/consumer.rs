@@ -2,16 +2,16 @@
 
 use std::time::Duration;
 
-use crate::kafka::cluster::{Failure, block_on, load, resolved, subscribed};
-use crate::kafka::console::options as reading;
-use crate::kafka::grammar::jopt::{Opt, OptionError, Options, Type, parse};
-use crate::kafka::grammar::options;
-use crate::kafka::grammar::usage::{HELP, Stop, Streams, VERSION, exactly_one_of, forbid, help_or_version, require};
-use crate::kafka::java::date_format::DateFormat;
-use crate::kafka::java::millis;
-use crate::kafka::perf::consumer_report::{Report, header};
-use crate::kafka::perf::options as measuring;
-use crate::kafka::tool::{Grammar, Tool};
+use crate::cluster::{Failure, block_on, load, resolved, subscribed};
+use crate::console::options as reading;
+use crate::grammar::jopt::{Opt, OptionError, Options, Type, parse};
+use crate::grammar::options;
+use crate::grammar::usage::{HELP, Stop, Streams, VERSION, exactly_one_of, forbid, help_or_version, require};
+use crate::java::date_format::DateFormat;
+use crate::java::millis;
+use crate::perf::consumer_report::{Report, header};
+use crate::perf::options as measuring;
+use crate::tool::{Grammar, Tool};
 use logbus_client::{
     ClientConfig, ClientError, Cluster, Consumer, ConsumerConfig, PartitionRecords, Properties, Target,
 };
@@ -19,7 +19,7 @@ use logbus_java_regex::JavaRegex;
 use logbus_ops::OpsError;
 
 /// `kafka-consumer-perf-test`.
-pub(in crate::kafka) const TOOL: Tool = Tool {
+pub(crate) const TOOL: Tool = Tool {
     name: "kafka-consumer-perf-test",
     classes: &["org.apache.kafka.tools.ConsumerPerformance", "kafka.tools.ConsumerPerformance"],
     grammar: Grammar::Jopt(OPTIONS),

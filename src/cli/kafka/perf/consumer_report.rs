@@ -4,9 +4,9 @@ use std::time::Duration;
 
 use serde_json::json;
 
-use crate::kafka::answer;
-use crate::kafka::java::date_format::DateFormat;
-use crate::kafka::java::{fixed, millis};
+use crate::answer;
+use crate::java::date_format::DateFormat;
+use crate::java::{fixed, millis};
 
 /// The kind of its documents.
 const KIND: &str = "consumer-perf";

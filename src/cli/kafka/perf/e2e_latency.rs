@@ -6,13 +6,13 @@ use std::time::{Duration, Instant};
 
 use serde_json::{Value, json};
 
-use crate::kafka::answer;
-use crate::kafka::cluster::{Failure, block_on, load, resolved};
-use crate::kafka::grammar::jopt::{Opt, Options, Type, parse};
-use crate::kafka::grammar::usage::{HELP, Stop, Streams, VERSION, help_or_version, require};
-use crate::kafka::java::fixed;
-use crate::kafka::java::random::Random;
-use crate::kafka::tool::{Grammar, Tool};
+use crate::answer;
+use crate::cluster::{Failure, block_on, load, resolved};
+use crate::grammar::jopt::{Opt, Options, Type, parse};
+use crate::grammar::usage::{HELP, Stop, Streams, VERSION, help_or_version, require};
+use crate::java::fixed;
+use crate::java::random::Random;
+use crate::tool::{Grammar, Tool};
 use logbus_client::{
     ClientConfig, ClientError, Cluster, Consumer, ConsumerConfig, Producer, ProducerConfig, ProducerRecord, Properties,
     StartAt, Topics,
@@ -22,7 +22,7 @@ use logbus_ops::topics::{NewTopic, create};
 use logbus_wire::batch::Record;
 
 /// `kafka-e2e-latency`.
-pub(in crate::kafka) const TOOL: Tool = Tool {
+pub(crate) const TOOL: Tool = Tool {
     name: "kafka-e2e-latency",
     classes: &["org.apache.kafka.tools.EndToEndLatency", "kafka.tools.EndToEndLatency"],
     grammar: Grammar::Jopt(OPTIONS),

@@ -1,27 +1,26 @@
 //! Options that the tools which measure consumers have, in the same words.
 
-use crate::kafka::grammar::jopt::{Opt, Type};
+use crate::grammar::jopt::{Opt, Type};
 
-pub(in crate::kafka) const HIDE_HEADER: Opt = Opt::flag("hide-header", "Leave out the line that names the columns.");
-pub(in crate::kafka) const PRINT_METRICS: Opt =
-    Opt::flag("print-metrics", "Accepted; the metrics are those of the Java client.");
-pub(in crate::kafka) const TIMEOUT: Opt =
+pub(crate) const HIDE_HEADER: Opt = Opt::flag("hide-header", "Leave out the line that names the columns.");
+pub(crate) const PRINT_METRICS: Opt = Opt::flag("print-metrics", "Accepted; the metrics are those of the Java client.");
+pub(crate) const TIMEOUT: Opt =
     Opt::optional("timeout", Type::Long, "milliseconds", "Stop when no record has come for so long.").or("10000");
-pub(in crate::kafka) const COMMAND_PROPERTY: Opt =
+pub(crate) const COMMAND_PROPERTY: Opt =
     Opt::required("command-property", Type::String, "prop1=val1", "A consumer setting, key=value; may be repeated.");
-pub(in crate::kafka) const DATE_FORMAT: Opt = Opt::required(
+pub(crate) const DATE_FORMAT: Opt = Opt::required(
     "date-format",
     Type::String,
     "date format",
     "How times are printed: a pattern of java.text.SimpleDateFormat.",
 )
 .or("yyyy-MM-dd HH:mm:ss:SSS");
-pub(in crate::kafka) const MESSAGES: Opt =
+pub(crate) const MESSAGES: Opt =
     Opt::required("messages", Type::Long, "count", "(DEPRECATED) The old name of --num-records.");
-pub(in crate::kafka) const NUM_RECORDS: Opt =
+pub(crate) const NUM_RECORDS: Opt =
     Opt::required("num-records", Type::Long, "count", "REQUIRED: Stop after so many records.");
-pub(in crate::kafka) const REPORTING_INTERVAL: Opt =
+pub(crate) const REPORTING_INTERVAL: Opt =
     Opt::required("reporting-interval", Type::Long, "interval_ms", "Milliseconds between two lines.").or("5000");
-pub(in crate::kafka) const SOCKET_BUFFER_SIZE: Opt =
+pub(crate) const SOCKET_BUFFER_SIZE: Opt =
     Opt::required("socket-buffer-size", Type::Integer, "size", "The socket's buffer (receive.buffer.bytes).")
         .or("2097152");

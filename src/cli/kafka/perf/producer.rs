@@ -3,19 +3,19 @@
 use std::collections::{HashMap, VecDeque};
 use std::time::Duration;
 
-use crate::kafka::cluster::{Failure, block_on, is_awaited, resolved};
-use crate::kafka::grammar::argparse::{Argument, Group, Parser, Refused, Type};
-use crate::kafka::grammar::usage::{Stop, Streams};
-use crate::kafka::java::millis;
-use crate::kafka::perf::producer_plan::Plan;
-use crate::kafka::perf::producer_stats::Stats;
-use crate::kafka::tool::{Grammar, Tool};
+use crate::cluster::{Failure, block_on, is_awaited, resolved};
+use crate::grammar::argparse::{Argument, Group, Parser, Refused, Type};
+use crate::grammar::usage::{Stop, Streams};
+use crate::java::millis;
+use crate::perf::producer_plan::Plan;
+use crate::perf::producer_stats::Stats;
+use crate::tool::{Grammar, Tool};
 use logbus_client::{ClientError, Cluster, Delivery, Producer, ProducerConfig, ProducerRecord};
 use logbus_model::{ErrorCode, TimestampMs};
 use logbus_ops::OpsError;
 
 /// `kafka-producer-perf-test`.
-pub(in crate::kafka) const TOOL: Tool = Tool {
+pub(crate) const TOOL: Tool = Tool {
     name: "kafka-producer-perf-test",
     classes: &["org.apache.kafka.tools.ProducerPerformance"],
     grammar: Grammar::Options(&PARSER),
@@ -25,7 +25,7 @@ pub(in crate::kafka) const TOOL: Tool = Tool {
     run,
 };
 
-pub(in crate::kafka) const PARSER: Parser = Parser {
+pub(crate) const PARSER: Parser = Parser {
     prog: "kafka-producer-perf-test",
     description: "This tool is used to verify the producer performance. To enable transactions, you can specify a transactional id or set a transaction duration using --transaction-duration-ms. There are three ways to specify the transactional id: set transactional.id=<id> via --command-property, set transactional.id=<id> in the config file via --command-config, or use --transactional-id <id>.",
     arguments: ARGUMENTS,
@@ -399,7 +399,7 @@ impl Run {
 
 /// Holds a sequence of records to a rate (`org.apache.kafka.server.util.ThroughputThrottler`): short pauses are saved up
 /// until they are long enough to sleep.
-pub(in crate::kafka) struct Throttle {
+pub(crate) struct Throttle {
     target: f64,
     start: i64,
     step: Duration,
@@ -409,13 +409,13 @@ pub(in crate::kafka) struct Throttle {
 impl Throttle {
     const SHORTEST: Duration = Duration::from_millis(2);
 
-    pub(in crate::kafka) fn new(target: f64) -> Throttle {
+    pub(crate) fn new(target: f64) -> Throttle {
         let step = if target > 0.0 { Duration::try_from_secs_f64(1.0 / target) } else { Ok(Duration::MAX) };
         Throttle { target, start: millis(), step: step.unwrap_or(Duration::MAX), owed: Duration::ZERO }
     }
 
     /// How long to wait behind record `n`, sent at `now`; a rate of 0 waits forever.
-    pub(in crate::kafka) fn pause(&mut self, n: i64, now: i64) -> Option<Duration> {
+    pub(crate) fn pause(&mut self, n: i64, now: i64) -> Option<Duration> {
         // A whole run may fit into the first millisecond, which Kafka's tools let pass.
         let seconds = (now - self.start).max(1) as f32 / 1000.0;
         if self.target < 0.0 || n as f64 / f64::from(seconds) <= self.target {

@@ -2,10 +2,10 @@
 
 use std::path::Path;
 
-use crate::kafka::cluster::load;
-use crate::kafka::grammar::argparse::{Namespace, Refused, double};
-use crate::kafka::grammar::usage::{Stop, Streams};
-use crate::kafka::java::random::SplittableRandom;
+use crate::cluster::load;
+use crate::grammar::argparse::{Namespace, Refused, double};
+use crate::grammar::usage::{Stop, Streams};
+use crate::java::random::SplittableRandom;
 use logbus_client::text_file::reason;
 use logbus_client::{Properties, read_text};
 use logbus_java_regex::JavaRegex;

@@ -2,8 +2,8 @@
 
 use serde_json::json;
 
-use crate::kafka::answer;
-use crate::kafka::java::{fixed, millis};
+use crate::answer;
+use crate::java::{fixed, millis};
 
 /// Latencies kept for the percentiles, at most.
 const SAMPLES: i64 = 500_000;

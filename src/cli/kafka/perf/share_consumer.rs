@@ -11,24 +11,24 @@ use tokio::task::JoinSet;
 
 use serde_json::json;
 
-use crate::kafka::answer;
-use crate::kafka::cluster::{Failure, block_on, load};
-use crate::kafka::console::options as reading;
-use crate::kafka::grammar::jopt::{Opt, Options, Type, parse};
-use crate::kafka::grammar::options;
-use crate::kafka::grammar::usage::{
+use crate::answer;
+use crate::cluster::{Failure, block_on, load};
+use crate::console::options as reading;
+use crate::grammar::jopt::{Opt, Options, Type, parse};
+use crate::grammar::options;
+use crate::grammar::usage::{
     HELP, Stop, Streams, VERSION, exactly_one_of, forbid, help_or_version, key_values, require,
 };
-use crate::kafka::java::date_format::DateFormat;
-use crate::kafka::java::{fixed, millis};
-use crate::kafka::perf::options as measuring;
-use crate::kafka::tool::{Grammar, Tool};
+use crate::java::date_format::DateFormat;
+use crate::java::{fixed, millis};
+use crate::perf::options as measuring;
+use crate::tool::{Grammar, Tool};
 use logbus_client::{ClientConfig, Cluster, Properties, ShareConfig, ShareConsumer};
 use logbus_model::SortRows as _;
 use logbus_ops::OpsError;
 
 /// `kafka-share-consumer-perf-test`.
-pub(in crate::kafka) const TOOL: Tool = Tool {
+pub(crate) const TOOL: Tool = Tool {
     name: "kafka-share-consumer-perf-test",
     classes: &["org.apache.kafka.tools.ShareConsumerPerformance"],
     grammar: Grammar::Jopt(OPTIONS),

@@ -5,12 +5,12 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::Write;
 
-use crate::kafka::answer;
-use crate::kafka::cluster::{Failure, block_on, load, resolved};
-use crate::kafka::grammar::jopt::{Opt, OptionError, Options, Type, parse};
-use crate::kafka::grammar::usage::{HELP, Stop, Streams, VERSION, forbid, help_or_version};
-use crate::kafka::java::ask;
-use crate::kafka::tool::{Grammar, Tool};
+use crate::answer;
+use crate::cluster::{Failure, block_on, load, resolved};
+use crate::grammar::jopt::{Opt, OptionError, Options, Type, parse};
+use crate::grammar::usage::{HELP, Stop, Streams, VERSION, forbid, help_or_version};
+use crate::java::ask;
+use crate::tool::{Grammar, Tool};
 use logbus_client::{Cluster, Properties};
 use logbus_ops::OpsError;
 use logbus_ops::acls::{
@@ -19,7 +19,7 @@ use logbus_ops::acls::{
 use logbus_ops::cluster::Side;
 
 /// `kafka-acls`.
-pub(in crate::kafka) const TOOL: Tool = Tool {
+pub(crate) const TOOL: Tool = Tool {
     name: "kafka-acls",
     classes: &["org.apache.kafka.tools.AclCommand", "kafka.admin.AclCommand"],
     grammar: Grammar::Jopt(OPTIONS),

@@ -4,19 +4,19 @@ use std::io::Write;
 
 use serde_json::json;
 
-use crate::kafka::answer;
-use crate::kafka::cluster::{Failure, block_on, connect};
-use crate::kafka::grammar::jopt::{Opt, OptionError, Options, Type, parse};
-use crate::kafka::grammar::options;
-use crate::kafka::grammar::usage::{HELP, Stop, Streams, VERSION, forbid, help_or_version, log4j};
-use crate::kafka::tool::{Grammar, Tool};
+use crate::answer;
+use crate::cluster::{Failure, block_on, connect};
+use crate::grammar::jopt::{Opt, OptionError, Options, Type, parse};
+use crate::grammar::options;
+use crate::grammar::usage::{HELP, Stop, Streams, VERSION, forbid, help_or_version, log4j};
+use crate::tool::{Grammar, Tool};
 use logbus_client::Cluster;
 use logbus_model::{ErrorCode, Uuid};
 use logbus_ops::configs::{self, Change, ConfigEntry, Resource, ResourceType};
 use logbus_ops::{OpsError, Result as OpsResult};
 
 /// `kafka-client-metrics`.
-pub(in crate::kafka) const TOOL: Tool = Tool {
+pub(crate) const TOOL: Tool = Tool {
     name: "kafka-client-metrics",
     classes: &["org.apache.kafka.tools.ClientMetricsCommand"],
     grammar: Grammar::Jopt(OPTIONS),

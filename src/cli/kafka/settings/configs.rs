@@ -4,16 +4,16 @@
 
 use std::net::ToSocketAddrs as _;
 
-use crate::kafka::grammar::jopt::{Opt, OptionError, Options, Type, parse};
-use crate::kafka::grammar::options;
-use crate::kafka::grammar::usage::{HELP, Stop, Streams, VERSION, forbid, help_or_version};
-use crate::kafka::java::hash_map_order;
-use crate::kafka::settings::configs_run;
-use crate::kafka::tool::{Grammar, Tool};
+use crate::grammar::jopt::{Opt, OptionError, Options, Type, parse};
+use crate::grammar::options;
+use crate::grammar::usage::{HELP, Stop, Streams, VERSION, forbid, help_or_version};
+use crate::java::hash_map_order;
+use crate::settings::configs_run;
+use crate::tool::{Grammar, Tool};
 use logbus_client::Properties;
 
 /// `kafka-configs`.
-pub(in crate::kafka) const TOOL: Tool = Tool {
+pub(crate) const TOOL: Tool = Tool {
     name: "kafka-configs",
     classes: &["org.apache.kafka.tools.ConfigCommand", "kafka.admin.ConfigCommand"],
     grammar: Grammar::Jopt(OPTIONS),
@@ -93,7 +93,7 @@ const DEFAULT_FLAGS: &[(&str, &str)] = &[
 
 /// A command line that is in order.
 #[derive(Debug)]
-pub(in crate::kafka) struct Plan {
+pub(crate) struct Plan {
     /// Types, one or users and clients.
     pub types: Vec<String>,
     /// Their names, the empty one for a default; maybe fewer than types when describing.
@@ -106,7 +106,7 @@ pub(in crate::kafka) struct Plan {
 
 /// What `--alter` is to do.
 #[derive(Debug, Default, PartialEq, Eq)]
-pub(in crate::kafka) struct Changes {
+pub(crate) struct Changes {
     /// Names and new values, in the order of Java's map.
     pub set: Vec<(String, String)>,
     /// Names to unset.
@@ -126,11 +126,11 @@ pub fn run(args: &[String], streams: &mut Streams<'_>) -> Result<(), Stop> {
 }
 
 /// A bad argument: its message alone.
-pub(in crate::kafka) fn said(error: OptionError) -> Stop {
+pub(crate) fn said(error: OptionError) -> Stop {
     Stop::Failure(error.to_string())
 }
 
-pub(in crate::kafka) fn refused<T>(text: impl Into<String>) -> Result<T, Stop> {
+pub(crate) fn refused<T>(text: impl Into<String>) -> Result<T, Stop> {
     Err(Stop::Failure(text.into()))
 }
 
@@ -253,10 +253,7 @@ fn is_address(name: &str) -> bool {
 }
 
 /// What is to be done, once the client's own settings are known to be good.
-pub(in crate::kafka) fn plan(
-    options: &Options,
-    load: impl FnOnce(&str) -> Result<Properties, Stop>,
-) -> Result<Plan, Stop> {
+pub(crate) fn plan(options: &Options, load: impl FnOnce(&str) -> Result<Properties, Stop>) -> Result<Plan, Stop> {
     let (types, names, all) = (types_of(options), names_of(options)?, options.has("all"));
     if options.has("describe") {
         return Ok(Plan { types, names, all, changes: None });

@@ -5,12 +5,12 @@ use std::io::Write;
 
 use serde_json::json;
 
-use crate::kafka::answer;
-use crate::kafka::cluster::{Failure, block_on, client_config, load, properties_of};
-use crate::kafka::grammar::jopt::Options;
-use crate::kafka::grammar::usage::{Stop, Streams};
-use crate::kafka::java;
-use crate::kafka::settings::configs::{Changes, Plan, plan, refused, said};
+use crate::answer;
+use crate::cluster::{Failure, block_on, client_config, load, properties_of};
+use crate::grammar::jopt::Options;
+use crate::grammar::usage::{Stop, Streams};
+use crate::java;
+use crate::settings::configs::{Changes, Plan, plan, refused, said};
 use logbus_client::{ClientError, Cluster, Properties, Topics};
 use logbus_model::{ErrorCode, ScramMechanism, SortRows as _, TopicName};
 use logbus_ops::cluster::{Side, nodes};
@@ -28,7 +28,7 @@ struct Tool<'a> {
     failed: Failed<'a>,
 }
 
-pub(in crate::kafka) fn run(options: &Options, failed: Failed<'_>, streams: &mut Streams<'_>) -> Result<(), Stop> {
+pub(crate) fn run(options: &Options, failed: Failed<'_>, streams: &mut Streams<'_>) -> Result<(), Stop> {
     let thrown = |failure: Failure| failed(failure.to_string());
     let properties = match options.value("command-config").map_err(said)? {
         Some(file) => load(file).map_err(thrown)?,

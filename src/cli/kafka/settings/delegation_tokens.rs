@@ -4,11 +4,11 @@ use std::io::{self, Write};
 
 use jiff::tz::TimeZone;
 
-use crate::kafka::answer;
-use crate::kafka::cluster::{Failure, block_on, connect};
-use crate::kafka::grammar::jopt::{Opt, OptionError, Options, Type, parse};
-use crate::kafka::grammar::usage::{HELP, Stop, Streams, VERSION, forbid, help_or_version, require};
-use crate::kafka::tool::{Grammar, Tool};
+use crate::answer;
+use crate::cluster::{Failure, block_on, connect};
+use crate::grammar::jopt::{Opt, OptionError, Options, Type, parse};
+use crate::grammar::usage::{HELP, Stop, Streams, VERSION, forbid, help_or_version, require};
+use crate::tool::{Grammar, Tool};
 use logbus_client::Cluster;
 use logbus_model::base64_decode;
 use logbus_ops::OpsError;
@@ -16,7 +16,7 @@ use logbus_ops::acls::parse_principal;
 use logbus_ops::tokens::{self, Principal, Token};
 
 /// `kafka-delegation-tokens`.
-pub(in crate::kafka) const TOOL: Tool = Tool {
+pub(crate) const TOOL: Tool = Tool {
     name: "kafka-delegation-tokens",
     classes: &["org.apache.kafka.tools.DelegationTokenCommand", "kafka.admin.DelegationTokenCommand"],
     grammar: Grammar::Jopt(OPTIONS),

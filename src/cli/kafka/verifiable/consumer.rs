@@ -2,13 +2,13 @@
 
 use std::time::Duration;
 
-use crate::kafka::answer;
-use crate::kafka::cluster::{Failure, block_on};
-use crate::kafka::grammar::argparse::{Argument, Group, Namespace, Parser, Type};
-use crate::kafka::grammar::usage::{Stop, Streams, log4j};
-use crate::kafka::java::{millis, parse_duration};
-use crate::kafka::tool::{Grammar, Tool};
-use crate::kafka::verifiable::{Object, Told, event, file_settings, parse};
+use crate::answer;
+use crate::cluster::{Failure, block_on};
+use crate::grammar::argparse::{Argument, Group, Namespace, Parser, Type};
+use crate::grammar::usage::{Stop, Streams, log4j};
+use crate::java::{millis, parse_duration};
+use crate::tool::{Grammar, Tool};
+use crate::verifiable::{Object, Told, event, file_settings, parse};
 use logbus_client::assignor::Assignor;
 use logbus_client::{
     At, ClientConfig, ClientError, Cluster, Consumer, ConsumerConfig, PartitionRecords, Properties, Rebalance, StartAt,
@@ -17,7 +17,7 @@ use logbus_model::{ErrorCode, TimestampMs};
 use logbus_ops::OpsError;
 
 /// `kafka-verifiable-consumer`.
-pub(in crate::kafka) const TOOL: Tool = Tool {
+pub(crate) const TOOL: Tool = Tool {
     name: "kafka-verifiable-consumer",
     classes: &["org.apache.kafka.tools.VerifiableConsumer"],
     grammar: Grammar::Options(&PARSER),
@@ -27,7 +27,7 @@ pub(in crate::kafka) const TOOL: Tool = Tool {
     run,
 };
 
-pub(in crate::kafka) const PARSER: Parser = Parser {
+pub(crate) const PARSER: Parser = Parser {
     prog: "verifiable-consumer",
     description: "This tool consumes messages from a specific topic and emits consumer events (e.g. group rebalances, received messages, and offsets committed) as JSON objects to STDOUT.",
     arguments: ARGUMENTS,

@@ -5,20 +5,20 @@ use std::time::Duration;
 
 use serde_json::Value;
 
-use crate::kafka::answer;
-use crate::kafka::cluster::{Failure, block_on};
-use crate::kafka::grammar::argparse::{Argument, Group, Namespace, Parser, Type};
-use crate::kafka::grammar::usage::{Stop, Streams};
-use crate::kafka::java::{double, millis};
-use crate::kafka::perf::producer::Throttle;
-use crate::kafka::tool::{Grammar, Tool};
-use crate::kafka::verifiable::{Object, Told, event, file_settings, parse};
+use crate::answer;
+use crate::cluster::{Failure, block_on};
+use crate::grammar::argparse::{Argument, Group, Namespace, Parser, Type};
+use crate::grammar::usage::{Stop, Streams};
+use crate::java::{double, millis};
+use crate::perf::producer::Throttle;
+use crate::tool::{Grammar, Tool};
+use crate::verifiable::{Object, Told, event, file_settings, parse};
 use logbus_client::{ClientConfig, ClientError, Cluster, Delivery, Producer, ProducerConfig, ProducerRecord};
 use logbus_model::{ErrorCode, TimestampMs};
 use logbus_ops::OpsError;
 
 /// `kafka-verifiable-producer`.
-pub(in crate::kafka) const TOOL: Tool = Tool {
+pub(crate) const TOOL: Tool = Tool {
     name: "kafka-verifiable-producer",
     classes: &["org.apache.kafka.tools.VerifiableProducer"],
     grammar: Grammar::Options(&PARSER),
@@ -28,7 +28,7 @@ pub(in crate::kafka) const TOOL: Tool = Tool {
     run,
 };
 
-pub(in crate::kafka) const PARSER: Parser = Parser {
+pub(crate) const PARSER: Parser = Parser {
     prog: "verifiable-producer",
     description: "This tool produces increasing integers to the specified topic and prints JSON metadata to stdout on each \"send\" request, making externally visible which messages have been acked and which have not.",
     arguments: ARGUMENTS,
@@ -341,7 +341,7 @@ mod tests {
         let refused = |line: &str| {
             let words: Vec<String> = line.split_whitespace().map(str::to_owned).collect();
             match PARSER.parse(&words) {
-                Err(crate::kafka::grammar::argparse::Refused::Error(text, _)) => text,
+                Err(crate::grammar::argparse::Refused::Error(text, _)) => text,
                 other => panic!("{other:?}"),
             }
         };

@@ -7,13 +7,13 @@ use std::time::Duration;
 
 use serde::Serialize;
 
-use crate::kafka::answer;
-use crate::kafka::cluster::{Failure, block_on, load};
-use crate::kafka::grammar::argparse::{Argument, Group, Namespace, Parser, Refused, Type};
-use crate::kafka::grammar::usage::{Stop, Streams, log4j};
-use crate::kafka::java::{hash_map_order, millis};
-use crate::kafka::tool::{Grammar, Tool};
-use crate::kafka::verifiable::{Told, print};
+use crate::answer;
+use crate::cluster::{Failure, block_on, load};
+use crate::grammar::argparse::{Argument, Group, Namespace, Parser, Refused, Type};
+use crate::grammar::usage::{Stop, Streams, log4j};
+use crate::java::{hash_map_order, millis};
+use crate::tool::{Grammar, Tool};
+use crate::verifiable::{Told, print};
 use logbus_client::{
     Acknowledge, Acknowledged, ClientConfig, ClientError, Cluster, Properties, ShareConfig, ShareConsumer,
 };
@@ -21,7 +21,7 @@ use logbus_ops::OpsError;
 use logbus_ops::configs::{self, Change, Resource, ResourceType};
 
 /// `kafka-verifiable-share-consumer`.
-pub(in crate::kafka) const TOOL: Tool = Tool {
+pub(crate) const TOOL: Tool = Tool {
     name: "kafka-verifiable-share-consumer",
     classes: &["org.apache.kafka.tools.VerifiableShareConsumer"],
     grammar: Grammar::Options(&PARSER),
@@ -31,7 +31,7 @@ pub(in crate::kafka) const TOOL: Tool = Tool {
     run,
 };
 
-pub(in crate::kafka) const PARSER: Parser = Parser {
+pub(crate) const PARSER: Parser = Parser {
     prog: "verifiable-share-consumer",
     description: "This tool creates a share group and consumes messages from a specific topic and emits share consumer events (e.g. share consumer startup, received messages, and offsets acknowledged) as JSON objects to STDOUT.",
     arguments: ARGUMENTS,

@@ -1,7 +1,7 @@
 //! The subcommands and their arguments.
 
-use crate::kafka::grammar::argparse::{Argument, Group, Parser, Type};
-use crate::kafka::grammar::commands::{Command, Commands};
+use crate::grammar::argparse::{Argument, Group, Parser, Type};
+use crate::grammar::commands::{Command, Commands};
 
 const PROG: &str = "kafka-transactions.sh";
 const SERVER: &str = "--bootstrap-server host:port";
@@ -12,7 +12,7 @@ pub(super) const PARTITION: Argument = Argument::one(&["--partition"], Type::Int
 const NEWER: &str = "Brokers on versions 3.0 and above";
 const OLDER: &str = "Brokers on versions older than 3.0";
 
-pub(in crate::kafka) const COMMANDS: Commands = Commands {
+pub(crate) const COMMANDS: Commands = Commands {
     parser: Parser {
         prog: PROG,
         description: "Shows the transactions of a cluster and their producers, finds those that hang and ends them.",

@@ -3,13 +3,13 @@
 use std::fmt::Write as _;
 
 use super::{Argument, Group, Parser, Takes};
-use crate::kafka::answer;
-use crate::kafka::grammar::usage::pieces;
+use crate::answer;
+use crate::grammar::usage::pieces;
 
 /// The columns that argparse4j fills when it cannot ask a terminal.
 const WIDTH: usize = 75;
 /// Where the descriptions of options begin.
-pub(in crate::kafka) const HELP_INDENT: usize = 25;
+pub(crate) const HELP_INDENT: usize = 25;
 
 impl Argument {
     fn values(&self) -> String {
@@ -90,7 +90,7 @@ impl Parser {
     }
 
     /// The whole help, with `commands` between the description and the options.
-    pub(in crate::kafka) fn help_with(&self, commands: &str) -> String {
+    pub(crate) fn help_with(&self, commands: &str) -> String {
         answer::helped();
         let mut out = self.usage();
         if !self.description.is_empty() {
@@ -140,7 +140,7 @@ impl Parser {
 }
 
 /// The words nearest to an unknown one; nothing if none is near.
-pub(in crate::kafka) fn did_you_mean(body: &str, words: impl Iterator<Item = (&'static str, &'static str)>) -> String {
+pub(crate) fn did_you_mean(body: &str, words: impl Iterator<Item = (&'static str, &'static str)>) -> String {
     let mut words: Vec<(usize, &str)> =
         words.map(|(name, word)| (if name.starts_with(body) { 0 } else { distance(body, name) }, word)).collect();
     words.sort_unstable();
@@ -174,7 +174,7 @@ fn distance(from: &str, to: &str) -> usize {
 }
 
 /// Breaks text at [`WIDTH`] columns and fills every line but the last of them with blanks (`TextHelper.wrap`).
-pub(in crate::kafka) fn wrap(text: &str, offset: usize, indent: usize) -> String {
+pub(crate) fn wrap(text: &str, offset: usize, indent: usize) -> String {
     let mut out = String::new();
     let mut line = String::new();
     let mut column = offset;

@@ -5,12 +5,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde_json::{Map, json};
 
 use super::{NULL, Reset, failed, plain};
-use crate::kafka::action_error::ActionError;
-use crate::kafka::answer;
-use crate::kafka::grammar::usage::Streams;
-use crate::kafka::groups::resets::last_offsets;
-use crate::kafka::java::datetime::parse_datetime;
-use crate::kafka::java::{parse_duration, partition_map_order, partition_map_order_sized};
+use crate::action_error::ActionError;
+use crate::answer;
+use crate::grammar::usage::Streams;
+use crate::groups::resets::last_offsets;
+use crate::java::datetime::parse_datetime;
+use crate::java::{parse_duration, partition_map_order, partition_map_order_sized};
 use logbus_client::text_file::{how_to_save, reason};
 use logbus_client::{At, read_text};
 use logbus_model::TimestampMs;

@@ -5,10 +5,10 @@ use std::io::Write;
 use std::path::Path;
 
 use super::{absolute, base_offset, beside, optional_long, uncaught};
-use crate::kafka::answer;
-use crate::kafka::grammar::jopt::Options;
-use crate::kafka::grammar::usage::{Stop, Streams};
-use crate::kafka::java::hash_map_order;
+use crate::answer;
+use crate::grammar::jopt::Options;
+use crate::grammar::usage::{Stop, Streams};
+use crate::java::hash_map_order;
 use logbus_offline::dump::{
     Batch, DECOMPRESSED_LIMIT, DumpError, Entries, OffsetIndexFile, TimeIndexFile, read_producer_snapshot,
     read_transaction_index,

@@ -4,12 +4,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
 use super::{ReassignError, Site, assignments, clear_throttles, future, log_dirs, nested, read, refuse};
-use crate::kafka::answer;
-use crate::kafka::cluster::Failure;
-use crate::kafka::grammar::jopt::Options;
-use crate::kafka::grammar::usage::Streams;
-use crate::kafka::java::number_set_order;
-use crate::kafka::partitions::reassign_text as text;
+use crate::answer;
+use crate::cluster::Failure;
+use crate::grammar::jopt::Options;
+use crate::grammar::usage::Streams;
+use crate::java::number_set_order;
+use crate::partitions::reassign_text as text;
 use logbus_client::{At, Cluster, Topics};
 use logbus_model::{ErrorCode, SortRows as _};
 use logbus_ops::OpsError;

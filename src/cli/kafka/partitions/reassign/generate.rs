@@ -5,10 +5,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde_json::{Value, json};
 
 use super::{ReassignError, assignments, future, log_dirs, read, refuse};
-use crate::kafka::answer;
-use crate::kafka::cluster::Failure;
-use crate::kafka::grammar::jopt::Options;
-use crate::kafka::grammar::usage::Streams;
+use crate::answer;
+use crate::cluster::Failure;
+use crate::grammar::jopt::Options;
+use crate::grammar::usage::Streams;
 use logbus_client::{At, Cluster};
 use logbus_ops::reassign::file;
 use logbus_ops::reassign::requests::LogDirs;

@@ -4,11 +4,11 @@ use std::collections::BTreeSet;
 use std::io::{self, Write};
 
 use super::{REPORTS, existing, illegal};
-use crate::kafka::action_error::ActionError;
-use crate::kafka::answer;
-use crate::kafka::cluster::Failure;
-use crate::kafka::grammar::jopt::Options;
-use crate::kafka::java::hash_map_order_sized;
+use crate::action_error::ActionError;
+use crate::answer;
+use crate::cluster::Failure;
+use crate::grammar::jopt::Options;
+use crate::java::hash_map_order_sized;
 use logbus_client::{Cluster, Topics};
 use logbus_model::Uuid;
 use logbus_ops::configs::Source;

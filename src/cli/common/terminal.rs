@@ -25,6 +25,11 @@ pub fn for_err(text: &str) -> Cow<'_, str> {
     if *ERR { visible(text) } else { Cow::Borrowed(text) }
 }
 
+/// Prints to stderr. Unlike `eprint!`, it does not panic if the reader has gone, which would change the exit code.
+pub fn print_err(text: &str) {
+    let _ = io::stderr().write_all(for_err(text).as_bytes());
+}
+
 /// One line for stderr, which cannot begin another.
 pub fn line_for_err(text: &str) -> Cow<'_, str> {
     if *ERR { visible_line(text) } else { Cow::Borrowed(text) }

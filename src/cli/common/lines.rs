@@ -6,7 +6,6 @@ use std::path::Path;
 
 use tokio::sync::mpsc;
 
-use super::error::CliError;
 use logbus_client::text_file::not_text;
 use logbus_model::text::{ByteOrder, Letters, NotText, UTF8_MARK};
 
@@ -45,9 +44,9 @@ pub type Chunk = io::Result<Vec<u8>>;
 /// Starts reading records; the channel ends with the input.
 ///
 /// A line that is far longer than `max_request_size` yields [`LineTooLong`], and reading goes on with the next line.
-pub fn read(path: Option<&Path>, max_request_size: usize) -> Result<mpsc::Receiver<Chunk>, CliError> {
+pub fn read(path: Option<&Path>, max_request_size: usize) -> io::Result<mpsc::Receiver<Chunk>> {
     let source: Box<dyn Read + Send> = match path {
-        Some(path) => Box::new(std::fs::File::open(path).map_err(|e| CliError::file("open", path, &e))?),
+        Some(path) => Box::new(std::fs::File::open(path)?),
         None => Box::new(io::stdin()),
     };
     let max_line = max_request_size.saturating_add(MAX_LINE);

@@ -2,6 +2,11 @@
 //!
 //! A tool here parses, calls `ops`, and prints; it holds no logic that the native commands would need too.
 
+/// Prints a line to stderr.
+macro_rules! note {
+    ($($arguments:tt)*) => { logbus_cli_common::terminal::print_err(&format!("{}\n", format_args!($($arguments)*))) };
+}
+
 mod action_error;
 pub mod answer;
 pub mod cluster;

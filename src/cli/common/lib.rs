@@ -1,0 +1,12 @@
+//! Code shared by the native commands and the Kafka-named tools: exit codes, line input, terminal output and the JSON
+//! form of records.
+
+pub mod dump_json;
+mod exit;
+pub mod lines;
+pub mod prompt;
+pub mod record_json;
+pub mod run_future;
+pub mod terminal;
+
+pub use exit::Exit;
