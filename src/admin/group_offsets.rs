@@ -13,12 +13,13 @@ use super::error::{Answer, ErrorBody, Problem};
 use super::groups::{GroupPath, group_place};
 use super::resource::{Base, Body, Place, Relationship, Resource, yes};
 use super::{AdminState, Caller};
-use logbus_client::{At, Topics};
+use logbus_client::Topics;
 use logbus_model::TimestampMs;
 use logbus_model::acl::ResourceType;
 use logbus_ops::groups::reset::{self, Move, Note, ResetTo, Scope};
 use logbus_ops::groups::saved::{self, Restored};
-use logbus_ops::groups::{share, way_back};
+use logbus_ops::groups::way_back;
+use logbus_ops::workflows::offset_reset::{self, ActiveMembers, OffsetsChanged, OffsetsError};
 use logbus_ops::{OpsError, times};
 
 /// Where a group shall stand: which partitions, and one of the places.
@@ -175,19 +176,18 @@ async fn carry_out(
     path: GroupPath,
     validate_only: bool,
     offsets: Vec<OffsetChange>,
-    act: impl Future<Output = Result<(), OpsError>> + Send,
+    apply: impl Future<Output = Result<OffsetsChanged, OffsetsError>> + Send,
 ) -> Answer<Json<Resource<OffsetsResetData>>> {
     let group = &path.consumer_group_id;
-    let blocked_by = match reset::movable(&state.cluster, group).await {
-        Err(e @ OpsError::Blocked { .. }) if validate_only => Some(Problem::from(e).into_message()),
-        other => other.map(|()| None)?,
-    };
     let changes = offsets.iter().any(|offset| offset.current_offset != offset.new_offset);
-    let mut undo_file = None;
+    let (mut blocked_by, mut undo_file) = (None, None);
     if changes && !validate_only {
-        let at: Vec<At> = offsets.iter().map(|o| (o.topic_name.clone(), o.partition_id)).collect();
-        undo_file = Some(way_back::write(&state.cluster, group, &at, None).await?);
-        act.await?;
+        undo_file = Some(apply.await.map_err(|error| error.cause)?.undo_file);
+    } else {
+        match reset::movable(&state.cluster, group).await {
+            Err(e @ OpsError::Blocked { .. }) if validate_only => blocked_by = Some(Problem::from(e).into_message()),
+            other => other?,
+        }
     }
     let place = group_place(cluster, group);
     let data = OffsetsResetData {
@@ -217,10 +217,10 @@ pub(super) async fn reset_offsets(
     let (Path(path), Json(body)) = (path?, body?);
     let (scope, to) = (body.scope()?, body.target()?);
     let (cluster, _) = enter(&state, &base, &path.cluster_id, Topics::None).await?;
-    let plan = reset::plan(&state.cluster, &path.consumer_group_id, &scope, &to).await?;
-    share::refuse(&state.cluster, &plan).await?;
+    let plan = offset_reset::plan(&state.cluster, &path.consumer_group_id, &scope, &to).await?;
     let offsets = plan.moves.iter().map(OffsetChange::from).collect();
-    carry_out(&state, &cluster, path, body.validate_only, offsets, reset::execute(&state.cluster, &plan)).await
+    let apply = offset_reset::apply(&state.cluster, &plan, ActiveMembers::Reject, None);
+    carry_out(&state, &cluster, path, body.validate_only, offsets, apply).await
 }
 
 /// Puts a group back to where it stood before its last reset from this daemon's machine; an undo is undone the same way.
@@ -245,7 +245,8 @@ pub(super) async fn undo_reset(
         .ok_or_else(|| Problem::not_found(format!("No reset of group {group} was made from this daemon's machine.")))?;
     saved.offsets.iter().try_for_each(|offset| state.authorize_describe(ResourceType::Topic, &offset.topic))?;
     let offsets = saved::diff(&state.cluster, &saved).await?.into_iter().map(OffsetChange::from).collect();
-    carry_out(&state, &cluster, path, body.validate_only, offsets, saved::restore(&state.cluster, &saved)).await
+    let apply = offset_reset::restore(&state.cluster, &saved, None);
+    carry_out(&state, &cluster, path, body.validate_only, offsets, apply).await
 }
 
 #[cfg(test)]

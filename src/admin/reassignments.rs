@@ -19,6 +19,7 @@ use logbus_ops::reassign::apply::{self, Order, Throttle};
 use logbus_ops::reassign::progress::{self, PartitionProgress};
 use logbus_ops::reassign::{Move, Plan, gather, plan};
 use logbus_ops::undo;
+use logbus_ops::workflows::drain::{self, DrainError};
 
 /// A partition whose replicas are being moved.
 #[derive(Debug, Serialize, ToSchema)]
@@ -212,9 +213,10 @@ pub(super) async fn drain_broker(
         return Err(Problem::bad_request("a throttle of 0 would stop the replicas for good"));
     }
     let (cluster, _) = enter(&state, &base, &cluster_id, Topics::None).await?;
-    apply::nothing_moves(&state.cluster).await?;
-    let plan = plan::drain(&gather(&state.cluster, None).await?, id).map_err(|e| match e {
-        plan::PlanError::NoSuchBroker(_) => Problem::not_found(format!("Broker {id} cannot be found.")),
+    let plan = drain::plan(&state.cluster, id).await.map_err(|e| match e {
+        DrainError::Plan(plan::PlanError::NoSuchBroker(_)) => {
+            Problem::not_found(format!("Broker {id} cannot be found."))
+        }
         other => logbus_ops::OpsError::from(other).into(),
     })?;
     let place = broker_place(&cluster, id);

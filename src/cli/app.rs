@@ -12,8 +12,8 @@ use clap::{ArgMatches, CommandFactory as _, FromArgMatches as _, Parser, Subcomm
 use super::error::{CliError, Exit};
 use super::{
     acls, bench, broker, brokers, cluster, complete, configs, consume, copy, docs, doctor, dump_log, examples, explain,
-    features, groups, health, isr, kafka, lag, links, log_dirs, manifest, metadata, metrics, offsets, partitions,
-    produce, producers, profiles, proof, quorum, quotas, report, sim, storage, tokens, top, topics, transactions,
+    features, groups, health, isr, kafka, lag, links, log_dirs, manifest, metadata, metrics, offsets, overview,
+    partitions, produce, producers, profiles, quorum, quotas, report, sim, storage, tokens, top, topics, transactions,
     users, wait, watch,
 };
 
@@ -202,7 +202,7 @@ impl Command {
 
 /// The whole command table, for completions and manual pages.
 pub fn command() -> clap::Command {
-    examples::give(Cli::command())
+    overview::with_grouped_commands(examples::give(Cli::command()))
 }
 
 /// Runs the command line and gives the exit code. The name in the first argument, or the first word, may be that of a
@@ -218,8 +218,7 @@ pub fn main(args: impl IntoIterator<Item = OsString>) -> ExitCode {
     if args.get(1).is_some_and(|word| word == complete::NAME) {
         return complete::run(&args[2..]);
     }
-    let mut grammar = command();
-    let parsed = grammar.try_get_matches_from_mut(&args).and_then(|m| Ok((Cli::from_arg_matches(&m)?, m)));
+    let parsed = command().try_get_matches_from(&args).and_then(|m| Ok((Cli::from_arg_matches(&m)?, m)));
     let (cli, matches) = match parsed {
         Ok(parsed) => parsed,
         Err(e) => return wrong_words(&args, &e),
@@ -232,15 +231,15 @@ pub fn main(args: impl IntoIterator<Item = OsString>) -> ExitCode {
         let title: Vec<_> = args.iter().skip(1).map(|word| word.to_string_lossy()).collect();
         let mut next = Some(command);
         return watch::repeat(every, &format!("logbus {}", title.join(" ")), || match next.take() {
-            Some(command) => proof::run(true, || command.run()).map_err(|e| e.or_help_of(&command_of(&args))),
+            Some(command) => command.run().map_err(|e| e.or_help_of(&command_of(&args))),
             // It was parsed once, so it parses again.
             None => match Cli::from_arg_matches(&matches).ok().and_then(|cli| cli.command) {
-                Some(command) => proof::run(true, || command.run()),
+                Some(command) => command.run(),
                 None => Ok(Exit::Done),
             },
         });
     }
-    match proof::run(looks(&grammar, &matches), || command.run()) {
+    match command.run() {
         Ok(exit) => exit.into(),
         Err(e) => e.or_help_of(&command_of(&args)).report(),
     }
@@ -250,13 +249,6 @@ pub fn main(args: impl IntoIterator<Item = OsString>) -> ExitCode {
 fn interval(matches: &ArgMatches) -> Option<Duration> {
     let own = matches.try_get_one::<Duration>(watch::OPTION).ok().flatten().copied();
     own.or_else(|| interval(matches.subcommand()?.1))
-}
-
-/// Whether the command only looks: those can be watched. The grammar is asked, as matches know their options in debug builds only.
-fn looks(grammar: &clap::Command, matches: &ArgMatches) -> bool {
-    let below = matches.subcommand().and_then(|(name, matches)| Some((grammar.find_subcommand(name)?, matches)));
-    grammar.get_arguments().any(|option| option.get_id() == watch::OPTION)
-        || below.is_some_and(|(grammar, matches)| looks(grammar, matches))
 }
 
 /// Says what is wrong with a command line in one line and a hint; prints the help that was asked for.
@@ -316,17 +308,6 @@ mod tests {
     #[test]
     fn the_command_table_is_consistent() {
         command().debug_assert();
-    }
-
-    #[test]
-    fn a_command_that_changes_something_does_not_count_as_one_that_looks() {
-        let only_looks = |words: &str| {
-            let mut grammar = command();
-            let matches = grammar.try_get_matches_from_mut(words.split(' ')).unwrap();
-            looks(&grammar, &matches)
-        };
-        assert!(only_looks("logbus topics list") && only_looks("logbus groups describe g"));
-        assert!(!only_looks("logbus topics create t") && !only_looks("logbus produce t"));
     }
 
     #[test]

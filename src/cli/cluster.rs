@@ -22,6 +22,8 @@ pub enum Verb {
     Describe(describe::DescribeArgs),
     /// Print the id of any cluster
     Id(describe::IdArgs),
+    /// Check cluster health (same as `logbus health`)
+    Health(crate::health::Args),
     /// Make a cluster here, or start what is down of the one that is here
     Start(start::Args),
     /// Stop nodes by a controlled shutdown
@@ -47,6 +49,7 @@ impl Verb {
         match self {
             Verb::Describe(args) => args.run(),
             Verb::Id(args) => args.run(),
+            Verb::Health(args) => args.run(),
             Verb::Start(args) => args.run(),
             Verb::Stop(args) => args.run(),
             Verb::Kill(args) => args.run(),

@@ -2,7 +2,7 @@
 
 mod describe;
 pub mod impact;
-mod set;
+pub mod set;
 
 use clap::{Args, Subcommand};
 
@@ -33,7 +33,7 @@ impl Verb {
 }
 
 /// What the settings belong to.
-#[derive(Clone, Debug, Args)]
+#[derive(Clone, Debug, Default, Args)]
 #[group(required = true, multiple = false)]
 pub struct Subject {
     /// Settings of a topic
@@ -57,6 +57,11 @@ pub struct Subject {
 }
 
 impl Subject {
+    /// Selects the configs of a topic.
+    pub fn topic(name: String) -> Subject {
+        Subject { topic: Some(name), ..Subject::default() }
+    }
+
     fn resource(&self) -> Resource {
         match self {
             Subject { topic: Some(name), .. } => Resource::topic(name),

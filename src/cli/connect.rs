@@ -1,15 +1,16 @@
 //! How a command reaches its cluster.
-//!
-//! What is shown while one waits (`note`, `progress`, `watch`) and what proves an answer (`proof`) belong to the same run.
 
 use std::future::Future;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 use std::time::Duration;
 
 use clap::Args;
+use parking_lot::Mutex;
 
-use super::error::CliError;
-use super::{human, note, progress, proof};
+use super::error::{CliError, Exit};
+use super::partial_answer::PartialAnswer;
+use super::{human, note, progress};
 use logbus_cli_common::run_future::run_future;
 use logbus_client::{ClientConfig, Cluster, Properties, parse_bootstrap};
 use logbus_machine::profiles::Profiles;
@@ -35,6 +36,9 @@ pub struct Connect {
     /// Longest time for the whole operation; brokers that are slow have a quarter of it each [default: 30s]
     #[arg(long, value_name = "TIME", value_parser = human::parse_duration, help_heading = "Cluster")]
     timeout: Option<Duration>,
+    /// The cluster that was queried since evidence was last gathered. Clones share it.
+    #[arg(skip)]
+    unverified: Arc<Mutex<Option<ClientConfig>>>,
 }
 
 /// The client properties in a file, with a remark on what counts for nothing there.
@@ -117,7 +121,7 @@ impl Connect {
     /// A handle on the cluster; connects when first used.
     pub fn cluster(&self) -> Result<Cluster, CliError> {
         let config = self.settings()?.0;
-        proof::asks(&config);
+        *self.unverified.lock() = Some(config.clone());
         Ok(Cluster::new(config))
     }
 
@@ -133,6 +137,21 @@ impl Connect {
 }
 
 impl Connect {
+    /// Runs a read-only command, then checks that an active controller and every expected broker respond. If one does
+    /// not, the output may be incomplete: the missing nodes are reported and the exit code is not 0.
+    ///
+    /// Skips the check if the command gathered evidence itself, or never contacted a broker.
+    pub fn verify_after(self, command: impl FnOnce() -> Result<Exit, CliError>) -> Result<Exit, CliError> {
+        let exit = command()?;
+        self.verify().map(|verified| exit.or(verified))
+    }
+
+    fn verify(&self) -> Result<Exit, CliError> {
+        let Some(config) = self.unverified.lock().take() else { return Ok(Exit::Done) };
+        let evidence = block_on(Evidence::gather(&Cluster::new(config)))??;
+        Ok(PartialAnswer::of(&evidence).end(true))
+    }
+
     /// As [`Connect::run_shown`], for an answer that says how the cluster is: beside it comes what it rests on.
     pub fn run_proven<T, E, F>(
         &self,
@@ -144,7 +163,7 @@ impl Connect {
         CliError: From<E>,
     {
         self.run_shown::<_, CliError, _>(doing, |cluster| async move {
-            proof::is_given();
+            *self.unverified.lock() = None;
             let evidence = Evidence::gather(&cluster).await?;
             Ok((operation(cluster).await?, evidence))
         })
@@ -179,7 +198,7 @@ impl Connect {
         let (mut config, _) = self.settings()?;
         match &controllers.bootstrap_controller {
             None => {
-                proof::asks(&config);
+                *self.unverified.lock() = Some(config.clone());
                 Ok((Cluster::new(config), Side::Brokers))
             }
             Some(list) => {

@@ -46,7 +46,7 @@ pub struct Args {
     #[arg(long)]
     read_committed: bool,
     /// value, json, or a template: {topic} {partition} {offset} {time} {timestamp} {key} {value} {headers}, \t, \n
-    #[arg(short, long, value_name = "FORM", default_value = "value", value_parser = Formatter::parse)]
+    #[arg(short, long, visible_short_alias = 'o', visible_alias = "output", value_name = "FORMAT", default_value = "value", value_parser = Formatter::parse)]
     format: Formatter,
     /// Consumer setting by its Java name; may be repeated
     #[arg(short = 'X', long = "property", value_name = "NAME=VALUE", value_parser = super::configs::parse_pair)]

@@ -27,6 +27,13 @@ impl CliError {
         CliError { exit: Exit::Failed, message: message.into(), details: Vec::new(), hint: None }
     }
 
+    /// Appends a line to the details.
+    #[must_use]
+    pub(crate) fn with_extra_detail(mut self, line: String) -> CliError {
+        self.details.push(line);
+        self
+    }
+
     /// A command line that makes no sense.
     pub fn usage(message: impl Into<String>) -> CliError {
         CliError { exit: Exit::Usage, ..CliError::failed(message) }

@@ -10,6 +10,7 @@ use clap::Subcommand;
 
 use super::error::{CliError, Exit};
 use logbus_model::SuggestedCommand;
+use logbus_ops::workflows::offset_reset::OffsetsError;
 
 /// The verbs.
 #[derive(Debug, Subcommand)]
@@ -18,6 +19,8 @@ pub enum Verb {
     List(list::Args),
     /// Show where a group stands in each partition, and its members
     Describe(describe::Args),
+    /// Show consumer lag (same as `logbus lag`)
+    Lag(crate::lag::Args),
     /// Move where a group stands; shows the plan, needs --execute to change anything
     ResetOffsets(reset_offsets::Args),
     /// Put a group back to where it stood before a reset
@@ -36,6 +39,7 @@ impl Verb {
         match self {
             Verb::List(args) => args.run(),
             Verb::Describe(args) => args.run(),
+            Verb::Lag(args) => args.run(),
             Verb::ResetOffsets(args) => args.run(),
             Verb::UndoReset(args) => args.run(),
             Verb::Clone(args) => args.run(),
@@ -60,7 +64,17 @@ fn describe_command(group: &str) -> SuggestedCommand {
     SuggestedCommand::new("groups describe").arg(group)
 }
 
-/// Returns the command that restores the offsets in an undo file.
-pub fn undo_command(file: &std::path::Path) -> SuggestedCommand {
-    SuggestedCommand::new("groups undo-reset").arg(file.display()).flag("--execute")
+/// Returns the line that shows how to restore the offsets in an undo file.
+pub fn undo_hint(file: &std::path::Path) -> String {
+    format!("to undo: {}", SuggestedCommand::new("groups undo-reset").arg(file.display()).flag("--execute"))
+}
+
+impl From<OffsetsError> for CliError {
+    fn from(OffsetsError { cause, undo_file }: OffsetsError) -> CliError {
+        let error = CliError::from(cause);
+        match undo_file {
+            Some(file) => error.with_extra_detail(undo_hint(&file)),
+            None => error,
+        }
+    }
 }

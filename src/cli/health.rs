@@ -91,6 +91,10 @@ impl Args {
 
     /// Runs the command.
     pub fn run(self) -> Result<Exit, CliError> {
+        self.connect.clone().verify_after(|| self.report())
+    }
+
+    fn report(self) -> Result<Exit, CliError> {
         let (limits, look) = (self.limits(), Look { sample: self.sample, network: self.network });
         let doing = format!("asking the cluster, and watching it for {}", human::duration(self.sample));
         let checks =

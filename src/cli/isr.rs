@@ -24,6 +24,10 @@ pub struct Args {
 impl Args {
     /// Runs it.
     pub fn run(self) -> Result<Exit, CliError> {
+        self.connect.clone().verify_after(|| self.report())
+    }
+
+    fn report(self) -> Result<Exit, CliError> {
         let names = (!self.topics.is_empty()).then_some(self.topics);
         let operation = |cluster| async move { isr::out_of_sync(&cluster, names.as_deref()).await };
         let (found, evidence) = self.connect.run_proven("asking every broker", operation)?;

@@ -62,6 +62,10 @@ impl<'a> Shown<'a> {
 impl Args {
     /// Runs the command.
     pub fn run(self) -> Result<Exit, CliError> {
+        self.connect.clone().verify_after(|| self.report())
+    }
+
+    fn report(self) -> Result<Exit, CliError> {
         let groups = (!self.groups.is_empty()).then(|| self.groups.clone());
         // Whoever names a group wants to know how fast it reads; whoever asks for all wants to know which to name.
         let sample = self.sample.unwrap_or(if groups.is_some() { NAMED_SAMPLE } else { ALL_SAMPLE });

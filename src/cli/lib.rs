@@ -39,13 +39,14 @@ mod metadata;
 mod metrics;
 mod offsets;
 mod output;
+mod overview;
 mod partial_answer;
 mod partitions;
 mod produce;
 mod producers;
 mod profiles;
 mod progress;
-mod proof;
+
 mod quorum;
 mod quotas;
 mod report;

@@ -64,6 +64,10 @@ impl Verb {
 
 impl GetArgs {
     fn run(self) -> Result<Exit, CliError> {
+        self.connect.clone().verify_after(|| self.report())
+    }
+
+    fn report(self) -> Result<Exit, CliError> {
         let (topics, partitions, at) = (self.topics, self.partitions, self.at.0);
         let isolation = if self.read_committed { Isolation::ReadCommitted } else { Isolation::ReadUncommitted };
         let rows = self.connect.run(|cluster| async move {

@@ -53,6 +53,10 @@ impl Verb {
 
 impl Args {
     fn run(self) -> Result<Exit, CliError> {
+        self.connect.clone().verify_after(|| self.report())
+    }
+
+    fn report(self) -> Result<Exit, CliError> {
         let (topic, wanted, broker) = (self.topic, self.partitions, self.broker);
         let found = self.connect.run(|cluster| async move {
             let all = transactions::partitions_to_search(&cluster, std::slice::from_ref(&topic), broker).await?;

@@ -42,5 +42,6 @@ pub mod topics;
 pub mod transactions;
 pub mod undo;
 pub mod wait;
+pub mod workflows;
 
 pub use error::{OpsError, Outcome, Refusal, Result};

@@ -78,6 +78,10 @@ struct Explanation {
 
 impl Args {
     pub(super) fn run(self) -> Result<Exit, CliError> {
+        self.connect.clone().verify_after(|| self.report())
+    }
+
+    fn report(self) -> Result<Exit, CliError> {
         let resource = self.resource()?;
         if self.operation == Operation::All {
             return Err(

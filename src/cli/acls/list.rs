@@ -28,6 +28,10 @@ pub struct Args {
 
 impl Args {
     pub(super) fn run(self) -> Result<Exit, CliError> {
+        self.connect.clone().verify_after(|| self.report())
+    }
+
+    fn report(self) -> Result<Exit, CliError> {
         let (cluster, side) = self.connect.cluster_or(&self.controllers)?;
         let pattern = if self.applying { PatternType::Match } else { PatternType::Any };
         let mut filters: Vec<Filter> = self.resources.patterns(pattern).iter().map(Filter::about).collect();

@@ -35,6 +35,10 @@ struct Row {
 
 impl Args {
     pub(super) fn run(self) -> Result<Exit, CliError> {
+        self.connect.clone().verify_after(|| self.report())
+    }
+
+    fn report(self) -> Result<Exit, CliError> {
         let (cluster, side) = self.connect.cluster_or(&self.controllers)?;
         let all = block_on(brokers::api_versions(&cluster, side, self.broker))??;
         if all.is_empty() {

@@ -22,6 +22,10 @@ pub struct Args {
 
 impl Args {
     pub(super) fn run(self) -> Result<Exit, CliError> {
+        self.connect.clone().verify_after(|| self.report())
+    }
+
+    fn report(self) -> Result<Exit, CliError> {
         let verdict = self.connect.run(|cluster| async move { restart::can_restart(&cluster, self.broker).await })?;
         let names = || vec![yes_or_no(&verdict).to_owned()];
         self.output.pages("can-restart", &verdict, names, |_| text(&verdict), |_| table(&verdict))?;

@@ -34,6 +34,10 @@ struct Described {
 
 impl Args {
     pub(super) fn run(self) -> Result<Exit, CliError> {
+        self.connect.clone().verify_after(|| self.report())
+    }
+
+    fn report(self) -> Result<Exit, CliError> {
         let id = self.broker;
         let described = self.connect.run(|cluster| async move { describe(&cluster, id).await })?;
         let names = || vec![id.to_string()];

@@ -8,6 +8,7 @@ use crate::partitions::carry_out::{self, Carrying};
 use logbus_ops::OpsError;
 use logbus_ops::reassign::leaders::even_leaders;
 use logbus_ops::reassign::{Layout, Plan, apply, balance, gather, plan};
+use logbus_ops::workflows::drain;
 
 /// Take every replica off a broker, so that it can be stopped for good
 #[derive(Debug, clap::Args)]
@@ -53,7 +54,11 @@ struct Common {
 
 impl DrainArgs {
     pub(super) fn run(self) -> Result<Exit, CliError> {
-        let plan = plan::drain(&self.common.layout()?, self.broker).map_err(OpsError::from)?;
+        let broker = self.broker;
+        let plan = self
+            .common
+            .connect
+            .run(|cluster| async move { drain::plan(&cluster, broker).await.map_err(OpsError::from) })?;
         self.common.run("drain", &plan)
     }
 }

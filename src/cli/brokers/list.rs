@@ -20,6 +20,10 @@ pub struct Args {
 
 impl Args {
     pub(super) fn run(self) -> Result<Exit, CliError> {
+        self.connect.clone().verify_after(|| self.report())
+    }
+
+    fn report(self) -> Result<Exit, CliError> {
         let operation = |cluster| async move { brokers::list(&cluster).await };
         let (cluster, evidence) = self.connect.run_proven("asking every broker", operation)?;
         let names = || cluster.brokers.iter().map(|b| b.id.to_string()).collect();

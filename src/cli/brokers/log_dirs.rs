@@ -32,6 +32,10 @@ struct Row {
 
 impl Args {
     pub(crate) fn run(self) -> Result<Exit, CliError> {
+        self.connect.clone().verify_after(|| self.report())
+    }
+
+    fn report(self) -> Result<Exit, CliError> {
         let wanted = self.brokers;
         let found = self.connect.run(|cluster| async move {
             let known = cluster.metadata(Topics::None).await?.brokers;

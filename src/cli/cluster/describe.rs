@@ -38,6 +38,10 @@ fn ask(connect: &Connect) -> Result<Nodes, CliError> {
 
 impl DescribeArgs {
     pub(super) fn run(self) -> Result<Exit, CliError> {
+        self.connect.clone().verify_after(|| self.report())
+    }
+
+    fn report(self) -> Result<Exit, CliError> {
         let found = ask(&self.connect)?;
         let names = || vec![found.cluster_id.clone()];
         let page = |_| format!("cluster {}\n\n{}", found.cluster_id, table(&found).render());

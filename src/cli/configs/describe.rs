@@ -26,6 +26,10 @@ pub struct Args {
 
 impl Args {
     pub(super) fn run(self) -> Result<Exit, CliError> {
+        self.connect.clone().verify_after(|| self.report())
+    }
+
+    fn report(self) -> Result<Exit, CliError> {
         let resource = self.subject.resource();
         let mut entries = self.connect.run(|cluster| async move {
             let described = configs::describe(&cluster, std::slice::from_ref(&resource), true).await?;

@@ -44,19 +44,18 @@ pub struct UnsetArgs {
 }
 
 #[derive(Clone, Copy, Debug, clap::Args)]
-struct Mode {
+pub struct Mode {
     /// Validate the change and show old values and records at risk; change nothing
     #[arg(long)]
-    dry_run: bool,
+    pub dry_run: bool,
     /// Do not ask before a change that deletes records; only a terminal is asked
     #[arg(short, long, alias = "execute", conflicts_with = "dry_run")]
-    yes: bool,
+    pub yes: bool,
 }
 
 impl SetArgs {
     pub(super) fn run(self) -> Result<Exit, CliError> {
-        let changes = self.pairs.into_iter().map(change).collect();
-        apply(&self.connect, &self.output, &self.subject, changes, self.mode)
+        apply_pairs(&self.connect, &self.output, &self.subject, self.pairs, self.mode)
     }
 }
 
@@ -65,6 +64,17 @@ impl UnsetArgs {
         let changes = self.names.into_iter().map(|name| (name, Change::Unset)).collect();
         apply(&self.connect, &self.output, &self.subject, changes, self.mode)
     }
+}
+
+/// Applies `NAME=VALUE` arguments to a resource.
+pub fn apply_pairs(
+    connect: &Connect,
+    output: &Output,
+    subject: &Subject,
+    pairs: Vec<(String, String)>,
+    mode: Mode,
+) -> Result<Exit, CliError> {
+    apply(connect, output, subject, pairs.into_iter().map(change).collect(), mode)
 }
 
 /// The sign before `=` says what to do with a list.

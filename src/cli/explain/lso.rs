@@ -26,6 +26,10 @@ pub struct Args {
 
 impl Args {
     pub(super) fn run(self) -> Result<Exit, CliError> {
+        self.connect.clone().verify_after(|| self.report())
+    }
+
+    fn report(self) -> Result<Exit, CliError> {
         let targets: Vec<(String, Option<i32>)> = self.targets.iter().map(|target| read_target(target)).collect();
         let (looked_at, Answer { held_back, untold }) = self.connect.run(|cluster| async move {
             let topics: Vec<String> = targets.iter().map(|(topic, _)| topic.clone()).collect();

@@ -39,6 +39,10 @@ struct Explanation<'a> {
 
 impl Args {
     pub(super) fn run(self) -> Result<Exit, CliError> {
+        self.connect.clone().verify_after(|| self.report())
+    }
+
+    fn report(self) -> Result<Exit, CliError> {
         // `User:alice` is how entries of access control lists have it.
         let user = self.user.strip_prefix("User:").unwrap_or(&self.user).to_owned();
         let client = self.client.clone();

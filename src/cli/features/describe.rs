@@ -19,6 +19,10 @@ pub struct Args {
 
 impl Args {
     pub(super) fn run(self) -> Result<Exit, CliError> {
+        self.connect.clone().verify_after(|| self.report())
+    }
+
+    fn report(self) -> Result<Exit, CliError> {
         let (cluster, side) = self.connect.cluster_or(&self.controllers)?;
         let features = block_on(features::describe(&cluster, side))??;
         let names = || features.features.iter().map(|f| f.name.clone()).collect();

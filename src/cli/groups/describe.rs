@@ -43,6 +43,10 @@ struct Shown {
 
 impl Args {
     pub(super) fn run(self) -> Result<Exit, CliError> {
+        self.connect.clone().verify_after(|| self.report())
+    }
+
+    fn report(self) -> Result<Exit, CliError> {
         let wanted = self.groups.clone();
         let (shown, untold) = self.connect.run(|cluster| async move {
             let (mut shown, mut untold): (Vec<Shown>, PartialAnswer) = (Vec::new(), PartialAnswer::default());

@@ -23,6 +23,10 @@ pub struct Args {
 
 impl Args {
     pub(super) fn run(self) -> Result<Exit, CliError> {
+        self.connect.clone().verify_after(|| self.report())
+    }
+
+    fn report(self) -> Result<Exit, CliError> {
         let (listed, silent) =
             self.connect.run(|cluster| async move { groups::list(&cluster, &self.state, &self.kind).await })?;
         let names = || listed.iter().map(|g| g.group.clone()).collect();

@@ -4,15 +4,16 @@ use std::path::PathBuf;
 
 use serde::Serialize;
 
-use super::{describe_command, undo_command};
+use super::{describe_command, undo_hint};
 use crate::connect::Connect;
 use crate::error::{CliError, Exit};
 use crate::human;
 use crate::output::{Output, say};
 use crate::table::Table;
-use logbus_client::{At, read_text};
+use logbus_client::read_text;
 use logbus_ops::groups::saved::{self, Restored, SavedOffsets};
 use logbus_ops::groups::way_back;
+use logbus_ops::workflows::offset_reset;
 
 /// Put a group back to where it stood before a reset; shows the plan, needs --execute to change anything
 #[derive(Debug, clap::Args)]
@@ -128,18 +129,13 @@ impl Common {
         self.output.check(&(), |_| table(&[]))?;
         let rows = self.connect.run(|cluster| async move { saved::diff(&cluster, saved).await })?;
         let changed = rows.iter().filter(|row| row.committed != row.new).count();
-        let written = if self.execute && changed > 0 {
-            let at: Vec<At> = rows.iter().map(|row| (row.topic.clone(), row.partition)).collect();
-            let (at, file) = (&at, self.backup.as_deref());
-            let path =
-                self.connect.run(|cluster| async move { way_back::write(&cluster, &saved.group, at, file).await })?;
-            let restored = self.connect.run(|cluster| async move { saved::restore(&cluster, saved).await });
-            note!("the way back: {}", undo_command(&path));
-            restored?;
-            true
-        } else {
-            false
-        };
+        let written = self.execute && changed > 0;
+        if written {
+            let backup = self.backup.as_deref();
+            let restored =
+                self.connect.run(|cluster| async move { offset_reset::restore(&cluster, saved, backup).await })?;
+            note!("{}", undo_hint(&restored.undo_file));
+        }
         let names = || rows.iter().map(|row| format!("{}-{}", row.topic, row.partition)).collect();
         let shown = Shown { group: &saved.group, moves: &rows };
         self.output.print("restored-offsets", &shown, names, |_| table(&rows))?;

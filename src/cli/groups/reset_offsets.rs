@@ -3,17 +3,18 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
-use super::{describe_command, undo_command};
+use super::{describe_command, undo_hint};
 use crate::connect::Connect;
 use crate::error::{CliError, Exit};
 use crate::human;
 use crate::output::{Output, say};
 use crate::table::Table;
-use logbus_client::{At, Cluster, read_text};
+use logbus_client::read_text;
 use logbus_model::TimestampMs;
 use logbus_ops::groups::reset::{self, Move, Note, ResetPlan, ResetTo, Scope};
-use logbus_ops::groups::{Member, describe_one, execute_evicting, share, way_back};
-use logbus_ops::{OpsError, Result as OpsResult, times};
+use logbus_ops::groups::{Member, describe_one};
+use logbus_ops::workflows::offset_reset::{self, ActiveMembers};
+use logbus_ops::{OpsError, times};
 
 /// Move where a group stands; shows the plan, needs --execute to change anything
 #[derive(Debug, clap::Args)]
@@ -129,38 +130,25 @@ impl Args {
             }
         };
         let (group, execute) = (self.group.clone(), self.execute || self.yes);
-        let plan = self.connect.run(|cluster| async move { planned(&cluster, &group, &scope, &to).await })?;
+        let plan =
+            self.connect.run(|cluster| async move { offset_reset::plan(&cluster, &group, &scope, &to).await })?;
         let moves = plan.moves.iter().any(|m| m.change() != Some(0));
         if execute && moves {
             self.output.check(&plan, |_| table(&plan))?;
-            let at: Vec<At> = plan.moves.iter().map(|m| (m.topic.clone(), m.partition)).collect();
-            let this = &plan;
-            if !self.evict {
-                self.connect.run(|cluster| async move { reset::movable(&cluster, &this.group).await })?;
-            } else if !self.yes {
+            if self.evict && !self.yes {
                 return self.tell_who_would_go();
             }
-            let (at, file) = (&at, self.backup.as_deref());
-            let back =
-                self.connect.run(|cluster| async move { way_back::write(&cluster, &this.group, at, file).await })?;
-            let evict = self.evict;
-            let moved = self.connect.run(|cluster| async move {
-                if evict {
-                    execute_evicting(&cluster, this).await
-                } else {
-                    reset::execute(&cluster, this).await.map(|()| Vec::new())
-                }
-            });
-            if let Ok(gone) = &moved
-                && evict
-            {
-                note!(
-                    "sent away {}",
-                    if gone.is_empty() { "nobody: it had no members".to_owned() } else { gone.join(", ") }
-                );
+            let members = if self.evict { ActiveMembers::Evict } else { ActiveMembers::Reject };
+            let (plan, backup) = (&plan, self.backup.as_deref());
+            let changed = self
+                .connect
+                .run(|cluster| async move { offset_reset::apply(&cluster, plan, members, backup).await })?;
+            match &changed.evicted[..] {
+                _ if !self.evict => {}
+                [] => note!("the group had no members to remove"),
+                evicted => note!("removed members: {}", evicted.join(", ")),
             }
-            note!("the way back: {}", undo_command(&back));
-            moved?;
+            note!("{}", undo_hint(&changed.undo_file));
         }
         if self.export {
             say(&reset::to_csv(&plan))?;
@@ -194,13 +182,6 @@ impl Args {
         say(&format!("{members}would be sent away from {}. Nothing was changed: add --yes to do it.\n", self.group))?;
         Ok(Exit::Done)
     }
-}
-
-/// Works out what a reset would do, for a group that has committed offsets.
-pub async fn planned(cluster: &Cluster, group: &str, scope: &Scope, to: &ResetTo) -> OpsResult<ResetPlan> {
-    let plan = reset::plan_after_elections(cluster, group, scope, to).await?;
-    share::refuse(cluster, &plan).await?;
-    Ok(plan)
 }
 
 fn change(m: &Move) -> String {

@@ -6,5 +6,5 @@ pub mod server_start;
 pub mod server_stop;
 pub mod storage;
 pub(super) mod storage_format;
-pub(super) mod storage_scram;
+pub mod storage_scram;
 pub mod zookeeper_shell;

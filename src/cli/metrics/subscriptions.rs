@@ -28,6 +28,10 @@ struct Row {
 
 impl Args {
     pub(super) fn run(self) -> Result<Exit, CliError> {
+        self.connect.clone().verify_after(|| self.report())
+    }
+
+    fn report(self) -> Result<Exit, CliError> {
         let described = self.connect.run(|cluster| async move {
             let names = configs::list(&cluster, ResourceType::ClientMetrics).await?;
             let resources: Vec<Resource> = names.iter().map(|name| Resource::client_metrics(name)).collect();

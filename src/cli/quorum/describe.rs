@@ -20,6 +20,10 @@ pub struct Args {
 
 impl Args {
     pub(super) fn run(self) -> Result<Exit, CliError> {
+        self.connect.clone().verify_after(|| self.report())
+    }
+
+    fn report(self) -> Result<Exit, CliError> {
         let (cluster, side) = self.connect.cluster_or(&self.controllers)?;
         let quorum = block_on(quorum::describe_soon(&cluster, side))??;
         if !quorum.is_led() {

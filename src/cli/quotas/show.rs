@@ -30,6 +30,10 @@ pub struct DescribeArgs {
 
 impl ListArgs {
     pub(super) fn run(self) -> Result<Exit, CliError> {
+        self.connect.clone().verify_after(|| self.report())
+    }
+
+    fn report(self) -> Result<Exit, CliError> {
         let mut all = self.connect.run(|cluster| async move { quotas::describe(&cluster, &[], false).await })?;
         all.sort_rows_by(|a, b| a.entity.cmp(&b.entity));
         print(self.output, all)
@@ -38,6 +42,10 @@ impl ListArgs {
 
 impl DescribeArgs {
     pub(super) fn run(self) -> Result<Exit, CliError> {
+        self.connect.clone().verify_after(|| self.report())
+    }
+
+    fn report(self) -> Result<Exit, CliError> {
         let filters: Vec<(EntityType, Filter)> = self.entity.filters();
         let found = self.connect.run(|cluster| async move { quotas::describe(&cluster, &filters, true).await })?;
         if found.is_empty() {

@@ -70,6 +70,10 @@ struct Shown {
 
 impl Args {
     pub(super) fn run(self) -> Result<Exit, CliError> {
+        self.connect.clone().verify_after(|| self.report())
+    }
+
+    fn report(self) -> Result<Exit, CliError> {
         if !(self.growth.is_finite() && self.growth > 0.0) {
             return Err(CliError::usage(format!("--growth {}: write a factor above 0", self.growth)));
         }

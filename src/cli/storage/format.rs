@@ -7,10 +7,12 @@ use crate::output::say;
 use logbus_broker::format::bootstrap_values;
 use logbus_client::text_file::not_text;
 use logbus_config::{BrokerConfig, Role};
+use logbus_kafka_tools::node::storage_scram;
 use logbus_log::LogError;
 use logbus_log::files::MetaProperties;
 use logbus_log::storage::{FormatError, FormatRequest, VoterEndpoint, format_storage};
 use logbus_model::{Properties, TimestampMs, Uuid, address};
+use logbus_wire::records::metadata::MetadataRecord;
 
 /// Prepare data directories for a node; `logbus broker` without --config does it by itself
 #[derive(Debug, clap::Args)]
@@ -36,6 +38,9 @@ pub struct Args {
     /// Fail instead of starting a separate cluster if the configuration names other controllers; for service managers
     #[arg(long)]
     unattended: bool,
+    /// Create a SCRAM user, as SCRAM-SHA-256=[name=alice,password=secret]; may be repeated
+    #[arg(short = 'S', long, value_name = "CREDENTIAL")]
+    add_scram: Vec<String>,
 }
 
 impl Args {
@@ -52,7 +57,13 @@ impl Args {
             None => found_cluster(&log_dirs)?,
             known => known,
         };
-        let bootstrap = bootstrap_values();
+        let mut bootstrap = bootstrap_values();
+        // Not a value parser: clap would repeat the argument, and so the password, in its error.
+        for user in &self.add_scram {
+            let credential =
+                storage_scram::parse(user).map_err(|error| CliError::usage(format!("invalid --add-scram: {error}")))?;
+            bootstrap.push(MetadataRecord::UserScramCredentialRecord(credential).to_value(0));
+        }
         let alone = controller_endpoints(&config);
         // Voters that the configuration names are not written down: every node has the same line.
         let is_sole_voter = !self.no_initial_controllers
@@ -94,6 +105,11 @@ impl Args {
         })?;
         for dir in &report.already {
             note!("{} is formatted already", dir.display());
+        }
+        if !self.add_scram.is_empty() && !(is_new_node && config.has_role(Role::Controller)) {
+            note!(
+                "warning: --add-scram only takes effect on a new controller; add users to a running cluster with `logbus users set-scram`"
+            );
         }
         for (dir, id) in &report.formatted {
             say(&format!(

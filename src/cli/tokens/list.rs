@@ -20,6 +20,10 @@ pub struct Args {
 
 impl Args {
     pub(super) fn run(self) -> Result<Exit, CliError> {
+        self.connect.clone().verify_after(|| self.report())
+    }
+
+    fn report(self) -> Result<Exit, CliError> {
         let owners = self.owners;
         let found = self.connect.run(|cluster| async move { tokens::describe(&cluster, &owners).await })?;
         let names = || found.iter().map(|t| t.token_id.clone()).collect();

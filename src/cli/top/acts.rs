@@ -6,7 +6,7 @@ use std::sync::Arc;
 use super::drain::DrainWatcher;
 use crate::brokers::throttle as rates;
 use crate::error::CliError;
-use crate::groups::{delete as group, reset_offsets};
+use crate::groups::{delete as group, reset_offsets, undo_hint};
 use crate::human;
 use crate::partitions::{carry_out, elect};
 use crate::table::{Side, Table};
@@ -15,11 +15,14 @@ use logbus_client::{At, Cluster};
 use logbus_model::{SuggestedCommand, TimestampMs};
 use logbus_ops::elections::{self, ElectionOutcome, ElectionType};
 use logbus_ops::groups::reset::{self, Scope};
-use logbus_ops::groups::way_back;
+use logbus_ops::workflows::drain;
+use logbus_ops::workflows::offset_reset::{self, ActiveMembers};
+use logbus_ops::workflows::topic_deletion::TopicDeletion;
+
 use logbus_ops::reassign::apply::{self, Order};
 use logbus_ops::reassign::throttle::{self, Limits};
-use logbus_ops::reassign::{gather, name, plan, requests};
-use logbus_ops::topics::busy::{busy, come_back};
+use logbus_ops::reassign::{name, requests};
+use logbus_ops::topics::busy::busy;
 use logbus_ops::{OpsError, groups, topics, undo};
 use logbus_tui::acts::{Act, Foreseen, Operator, Plan, ResetTo, Sheet, Told};
 
@@ -132,7 +135,7 @@ async fn look_up(cluster: &Cluster, act: &Act, drain_rate: u64) -> Result<Found,
             Ok(Found { says: says.collect(), table: None, plan: Some(Plan::AsOrdered) })
         }
         Act::ResetOffsets(group, to) => {
-            let plan = reset_offsets::planned(cluster, group, &Scope::Committed, &target(to)?).await?;
+            let plan = offset_reset::plan(cluster, group, &Scope::Committed, &target(to)?).await?;
             let changes = plan.moves.iter().any(|m| m.change() != Some(0));
             let mut says = vec![format!("would {}", reset_offsets::what(&plan))];
             // Where it would go is worth a look before the members are stopped.
@@ -148,8 +151,7 @@ async fn look_up(cluster: &Cluster, act: &Act, drain_rate: u64) -> Result<Found,
             Ok(Found { says, table: None, plan: Some(Plan::AsOrdered) })
         }
         Act::Drain(broker) => {
-            apply::nothing_moves(cluster).await?;
-            let plan = plan::drain(&gather(cluster, None).await?, *broker).map_err(OpsError::from)?;
+            let plan = drain::plan(cluster, *broker).await.map_err(OpsError::from)?;
             if plan.moves.is_empty() {
                 return Ok(Found { says: vec!["Nothing has to move.".to_owned()], table: None, plan: None });
             }
@@ -219,27 +221,17 @@ async fn carry_out_on(hands: &Hands, act: &Act, plan: Option<Plan>) -> Result<Ve
             }
         }
         (Act::DeleteTopic(name), _) => {
-            let names = std::slice::from_ref(name);
-            let written = busy(cluster, names).await?;
-            for outcome in topics::delete(cluster, names).await? {
-                outcome.result.map_err(|refusal| refusal_of("delete", name, &refusal))?;
+            let deletion = TopicDeletion::run(cluster, std::slice::from_ref(name)).await?;
+            for outcome in &deletion.outcomes {
+                outcome.result.as_ref().map_err(|refusal| refusal_of("delete", name, refusal))?;
             }
-            let back = come_back(cluster, &written).await;
+            let back = deletion.recreated(cluster).await;
             let back = back.iter().flat_map(|back| topic::is_back(back).lines());
             Ok(std::iter::once(format!("deleted topic {name}")).chain(back).collect())
         }
         (Act::ResetOffsets(group, _), Some(Plan::Offsets(plan))) => {
-            reset::movable(cluster, group).await?;
-            let at: Vec<At> = plan.moves.iter().map(|m| (m.topic.clone(), m.partition)).collect();
-            let file = way_back::write(cluster, group, &at, None).await?;
-            let back = format!(
-                "the way back: {}",
-                SuggestedCommand::new("groups undo-reset").arg(file.display()).flag("--execute")
-            );
-            match reset::execute(cluster, &plan).await {
-                Ok(()) => Ok(vec![format!("moved group {group}: {}", reset_offsets::what(&plan)), back]),
-                Err(error) => Err(CliError::from(error).with_details(vec![back])),
-            }
+            let changed = offset_reset::apply(cluster, &plan, ActiveMembers::Reject, None).await?;
+            Ok(vec![format!("reset group {group}: {}", reset_offsets::what(&plan)), undo_hint(&changed.undo_file)])
         }
         (Act::DeleteGroup(name), _) => {
             for outcome in groups::delete(cluster, std::slice::from_ref(name)).await? {

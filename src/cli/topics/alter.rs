@@ -1,6 +1,8 @@
 //! `logbus topics alter`.
 
 use crate::actions::Actions;
+use crate::configs::set::{self, Mode};
+use crate::configs::{self, Subject};
 use crate::connect::Connect;
 use crate::error::{CliError, Exit};
 use crate::output::{Output, say};
@@ -9,7 +11,7 @@ use logbus_ops::Outcome;
 use logbus_ops::reassign::{apply, gather, plan};
 use logbus_ops::topics::{self, NewPartitions};
 
-/// Add partitions to a topic, or change its replication factor; settings are changed with `logbus configs set`
+/// Change a topic's partition count, replication factor or configs
 #[derive(Debug, clap::Args)]
 #[command(group = clap::ArgGroup::new("what").required(true))]
 pub struct Args {
@@ -21,6 +23,12 @@ pub struct Args {
     /// How many replicas each partition shall have; copies only what is missing
     #[arg(short, long, value_name = "N", group = "what", value_parser = clap::value_parser!(u16).range(1..))]
     replication_factor: Option<u16>,
+    /// Set a topic config; may be repeated
+    #[arg(short, long = "config", value_name = "NAME=VALUE", group = "what", value_parser = configs::parse_pair)]
+    configs: Vec<(String, String)>,
+    /// Skip the confirmation of a config change that deletes records
+    #[arg(short, long, alias = "execute", conflicts_with_all = ["dry_run", "partitions", "replication_factor"])]
+    yes: bool,
     /// Ask whether it could be done, change nothing
     #[arg(long)]
     dry_run: bool,
@@ -34,6 +42,10 @@ pub struct Args {
 
 impl Args {
     pub(super) fn run(self) -> Result<Exit, CliError> {
+        if !self.configs.is_empty() {
+            let mode = Mode { dry_run: self.dry_run, yes: self.yes };
+            return set::apply_pairs(&self.connect, &self.output, &Subject::topic(self.topic), self.configs, mode);
+        }
         if let Some(factor) = self.replication_factor {
             return self.replicate(usize::from(factor));
         }

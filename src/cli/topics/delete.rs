@@ -7,7 +7,8 @@ use crate::human;
 use crate::output::Output;
 use logbus_model::{ErrorCode, SuggestedCommand};
 use logbus_ops::topics::ListedTopic;
-use logbus_ops::topics::busy::{Back, BusyTopic, busy, come_back};
+use logbus_ops::topics::busy::{Back, BusyTopic, busy};
+use logbus_ops::workflows::topic_deletion::TopicDeletion;
 use logbus_ops::{OpsError, Outcome, topics};
 
 /// Delete topics and their records
@@ -38,31 +39,18 @@ impl Args {
         }
         let mut actions = Actions::new(&self.output, "delete", "topic", false)?;
         let names = &self.names;
-        let (written, mut outcomes) = self.connect.run(|cluster| async move {
-            let written = busy(&cluster, names).await?;
-            written.iter().for_each(warn);
-            Ok::<_, OpsError>((written, topics::delete(&cluster, names).await?))
-        })?;
-        if self.if_exists {
-            outcomes.retain(|o| {
-                !o.result.as_ref().is_err_and(|refusal| refusal.code == ErrorCode::UnknownTopicOrPartition)
-            });
-        }
-        let mut gone = Vec::new();
-        for Outcome { name, result } in &outcomes {
+        let deletion = &self.connect.run(|cluster| async move { TopicDeletion::run(&cluster, names).await })?;
+        deletion.active.iter().for_each(warn);
+        for Outcome { name, result } in &deletion.outcomes {
             match result {
-                Ok(()) => {
-                    actions.did(name, &format!("deleted {name}"))?;
-                    gone.extend(written.iter().filter(|topic| topic.topic == *name).cloned());
-                }
+                Ok(()) => actions.did(name, &format!("deleted {name}"))?,
+                Err(refusal) if self.if_exists && refusal.code == ErrorCode::UnknownTopicOrPartition => {}
                 Err(refusal) => actions.refused(name, &super::refusal_of("delete", name, refusal)),
             }
         }
         let exit = actions.finish("")?;
-        if gone.is_empty() {
-            return Ok(exit);
-        }
-        let back = self.connect.run(|cluster| async move { Ok::<_, OpsError>(come_back(&cluster, &gone).await) })?;
+
+        let back = self.connect.run(|cluster| async move { Ok::<_, OpsError>(deletion.recreated(&cluster).await) })?;
         back.iter().for_each(|back| is_back(back).print());
         Ok(if back.is_empty() || exit != Exit::Done { exit } else { Exit::Partly })
     }

@@ -55,6 +55,10 @@ struct Extent {
 
 impl Args {
     pub(super) fn run(self) -> Result<Exit, CliError> {
+        self.connect.clone().verify_after(|| self.report())
+    }
+
+    fn report(self) -> Result<Exit, CliError> {
         let filters = [
             (self.under_replicated, PartitionProblem::UnderReplicated),
             (self.unavailable, PartitionProblem::Unavailable),

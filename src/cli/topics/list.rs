@@ -23,6 +23,10 @@ pub struct Args {
 
 impl Args {
     pub(super) fn run(self) -> Result<Exit, CliError> {
+        self.connect.clone().verify_after(|| self.report())
+    }
+
+    fn report(self) -> Result<Exit, CliError> {
         let detail = self.output.needs_rows();
         let operation = |cluster| async move { topics::list(&cluster, self.internal, detail).await };
         let (listed, evidence) = self.connect.run_proven("asking every broker", operation)?;

@@ -39,6 +39,10 @@ pub struct Args {
 
 impl Args {
     pub(super) fn run(self) -> Result<Exit, CliError> {
+        self.connect.clone().verify_after(|| self.report())
+    }
+
+    fn report(self) -> Result<Exit, CliError> {
         let (topic, window) = (self.topic.clone(), self.window);
         let (sample, keys) = (self.sample, self.keys);
         let skew =

@@ -17,14 +17,17 @@ use logbus_ops::{OpsError, Result};
 /// named by its transactional id: it ends as if a new producer with that id began, and whoever holds the id is fenced.
 #[derive(Debug, clap::Args)]
 pub struct Args {
-    /// The partition, TOPIC:PARTITION
-    #[arg(value_name = "TOPIC:PARTITION", value_parser = parse_partition, requires = "start_offset",
-          required_unless_present = "transactional_id", conflicts_with = "transactional_id")]
-    partition: Option<(String, i32)>,
+    /// A transactional id, or TOPIC:PARTITION with --start-offset
+    #[arg(
+        value_name = "ID|TOPIC:PARTITION",
+        required_unless_present = "transactional_id",
+        conflicts_with = "transactional_id"
+    )]
+    transaction: Option<String>,
     /// Where the transaction begins in the partition
-    #[arg(long, value_name = "OFFSET", requires = "partition")]
+    #[arg(long, value_name = "OFFSET", requires = "transaction", conflicts_with = "transactional_id")]
     start_offset: Option<i64>,
-    /// The transactional id
+    /// The transactional id; use this form for an id that looks like TOPIC:PARTITION
     #[arg(long, value_name = "ID")]
     transactional_id: Option<String>,
     /// End it; without it, show what would be ended
@@ -45,17 +48,44 @@ fn parse_partition(text: &str) -> Result<(String, i32), String> {
     Ok((topic.to_owned(), partition.parse().map_err(|_| wrong())?))
 }
 
+/// The transaction to abort.
+#[derive(Debug, PartialEq, Eq)]
+enum Target {
+    Id(String),
+    Partition { at: At, start_offset: i64 },
+}
+
+impl Target {
+    /// Interprets the positional argument. A forgotten `--start-offset` must not turn a partition into an id.
+    fn parse(word: &str, start_offset: Option<i64>) -> Result<Target, CliError> {
+        match (parse_partition(word), start_offset) {
+            (Ok(at), Some(start_offset)) => Ok(Target::Partition { at, start_offset }),
+            (Err(error), Some(_)) => Err(CliError::usage(error)),
+            (Ok(_), None) => {
+                Err(CliError::usage(format!("aborting a transaction in partition {word} needs --start-offset"))
+                    .with_hint("if this is a transactional id, pass it as --transactional-id"))
+            }
+            (Err(_), None) => Ok(Target::Id(word.to_owned())),
+        }
+    }
+}
+
 impl Args {
     pub(super) fn run(self) -> Result<Exit, CliError> {
         let yes = self.yes;
-        let at = self.partition.as_ref().map(|(topic, partition)| format!("{topic}-{partition}"));
-        let name = self.transactional_id.clone().or(at).unwrap_or_default();
+        let target = match self.transactional_id {
+            Some(id) => Target::Id(id),
+            None => Target::parse(&self.transaction.unwrap_or_default(), self.start_offset)?,
+        };
+        let name = match &target {
+            Target::Id(id) => id.clone(),
+            Target::Partition { at: (topic, partition), .. } => format!("{topic}-{partition}"),
+        };
         let mut actions = Actions::new(&self.output, "abort", "transaction", !yes)?;
         let said = self.connect.run(|cluster| async move {
-            match (self.transactional_id, self.partition, self.start_offset) {
-                (Some(id), ..) => by_id(&cluster, &id, yes).await,
-                (None, Some(at), Some(start)) => in_partition(&cluster, at, start, yes).await,
-                _ => Err(OpsError::Invalid("neither a partition nor a transactional id is named".into())),
+            match target {
+                Target::Id(id) => by_id(&cluster, &id, yes).await,
+                Target::Partition { at, start_offset } => in_partition(&cluster, at, start_offset, yes).await,
             }
         });
         let Outcome { summary, consequences } = said.map_err(|error| match error.has_hint() {
@@ -154,5 +184,19 @@ fn partition_consequences(owner: Option<&Owner>, (topic, partition): &At) -> Vec
         Some(Owner::Unknown(_)) | None => {
             vec!["It may still be running: its state is unknown.".to_owned(), loss, partial]
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_word_is_a_transactional_id_unless_it_names_a_partition() {
+        let parse = |word, start_offset| Target::parse(word, start_offset).map_err(|error| error.exit());
+        assert_eq!(parse("billing:eu", None), Ok(Target::Id("billing:eu".into())));
+        assert_eq!(parse("orders:3", Some(7)), Ok(Target::Partition { at: ("orders".into(), 3), start_offset: 7 }));
+        assert_eq!(parse("orders:3", None), Err(Exit::Usage));
+        assert_eq!(parse("billing", Some(7)), Err(Exit::Usage));
     }
 }

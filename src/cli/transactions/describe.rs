@@ -22,6 +22,10 @@ pub struct Args {
 
 impl Args {
     pub(super) fn run(self) -> Result<Exit, CliError> {
+        self.connect.clone().verify_after(|| self.report())
+    }
+
+    fn report(self) -> Result<Exit, CliError> {
         let cluster = self.connect.cluster()?;
         let mut found = Vec::new();
         for id in &self.ids {

@@ -30,6 +30,10 @@ pub struct Args {
 
 impl Args {
     pub(super) fn run(self) -> Result<Exit, CliError> {
+        self.connect.clone().verify_after(|| self.report())
+    }
+
+    fn report(self) -> Result<Exit, CliError> {
         let (topics, broker) = (self.topics, self.broker);
         let oldest = i64::try_from(self.older_than.as_millis()).unwrap_or(i64::MAX);
         let now = TimestampMs::now().0;

@@ -30,6 +30,10 @@ pub struct Args {
 
 impl Args {
     pub(super) fn run(self) -> Result<Exit, CliError> {
+        self.connect.clone().verify_after(|| self.report())
+    }
+
+    fn report(self) -> Result<Exit, CliError> {
         let filter = ListFilter {
             states: self.states,
             longer_than_ms: self.longer_than.map(|time| i64::try_from(time.as_millis()).unwrap_or(i64::MAX)),

@@ -27,6 +27,10 @@ struct Row {
 
 impl Args {
     pub(super) fn run(self) -> Result<Exit, CliError> {
+        self.connect.clone().verify_after(|| self.report())
+    }
+
+    fn report(self) -> Result<Exit, CliError> {
         let asked = self.users.clone();
         let users = self.connect.run(|cluster| async move { scram::describe(&cluster, &self.users).await })?;
         let mut missing: Vec<&String> = asked.iter().filter(|name| users.iter().all(|u| u.name != **name)).collect();

@@ -11,7 +11,7 @@ use logbus_wire::records::metadata::UserScramCredentialRecord;
 ///
 /// # Errors
 /// What is wrong, in the tool's words.
-pub(crate) fn parse(word: &str) -> Result<UserScramCredentialRecord, String> {
+pub fn parse(word: &str) -> Result<UserScramCredentialRecord, String> {
     let word = word.trim();
     let (name, list) =
         word.split_once('=').ok_or_else(|| format!("Failed to find equals sign in SCRAM argument '{word}'"))?;

@@ -47,6 +47,10 @@ struct Shown<'a> {
 
 impl Args {
     pub(super) fn run(self) -> Result<Exit, CliError> {
+        self.connect.clone().verify_after(|| self.report())
+    }
+
+    fn report(self) -> Result<Exit, CliError> {
         let standing = self.undo.as_deref().map(carry_out::standing).transpose()?.flatten();
         let (sample, keep) = (self.sample, self.keep_throttle);
         let (progress, rate, cleared) =

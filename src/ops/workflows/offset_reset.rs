@@ -1,0 +1,100 @@
+//! Resets and restores a group's committed offsets.
+//!
+//! The order is fixed: check that the group has no members, write the undo file, then commit. A rejected change must
+//! not leave an undo file, because that file would hide the one from the last real change.
+
+use std::path::{Path, PathBuf};
+
+use crate::groups::reset::{self, ResetPlan, ResetTo, Scope};
+use crate::groups::saved::{self, SavedOffsets};
+use crate::groups::{execute_evicting, share, way_back};
+use crate::{OpsError, Result};
+use logbus_client::{At, Cluster};
+
+/// How a reset treats a group that has members.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum ActiveMembers {
+    /// Fail without changing anything.
+    Reject,
+    /// Remove them from the group first.
+    Evict,
+}
+
+/// A completed change of offsets.
+#[derive(Debug)]
+pub struct OffsetsChanged {
+    /// The file that holds the previous offsets.
+    pub undo_file: PathBuf,
+    /// The ids of the members that were removed.
+    pub evicted: Vec<String>,
+}
+
+/// A failed change of offsets.
+#[derive(Debug, thiserror::Error)]
+#[error("{cause}")]
+pub struct OffsetsError {
+    /// The error of the step that failed.
+    pub cause: OpsError,
+    /// The undo file, if the commit was attempted. Some partitions may then have changed.
+    pub undo_file: Option<PathBuf>,
+}
+
+impl From<OpsError> for OffsetsError {
+    fn from(cause: OpsError) -> OffsetsError {
+        OffsetsError { cause, undo_file: None }
+    }
+}
+
+/// Computes the new offsets without changing anything. Waits out leader elections until the client's API timeout.
+///
+/// # Errors
+/// Fails for unknown or leaderless partitions, and for share groups.
+pub async fn plan(cluster: &Cluster, group: &str, scope: &Scope, to: &ResetTo) -> Result<ResetPlan> {
+    let plan = reset::plan_after_elections(cluster, group, scope, to).await?;
+    share::refuse(cluster, &plan).await?;
+    Ok(plan)
+}
+
+/// Commits the planned offsets. The undo file is written to `undo_file`, or to a new file in the undo directory.
+///
+/// # Errors
+/// See [`OffsetsError`].
+pub async fn apply(
+    cluster: &Cluster,
+    plan: &ResetPlan,
+    members: ActiveMembers,
+    undo_file: Option<&Path>,
+) -> Result<OffsetsChanged, OffsetsError> {
+    if members == ActiveMembers::Reject {
+        reset::movable(cluster, &plan.group).await?;
+    }
+    let partitions: Vec<At> = plan.moves.iter().map(|m| (m.topic.clone(), m.partition)).collect();
+    let undo_file = way_back::write(cluster, &plan.group, &partitions, undo_file).await?;
+    let evicted = match members {
+        ActiveMembers::Reject => reset::execute(cluster, plan).await.map(|()| Vec::new()),
+        ActiveMembers::Evict => execute_evicting(cluster, plan).await,
+    };
+    outcome(evicted, undo_file)
+}
+
+/// Commits saved offsets. Like [`apply`], it writes an undo file first.
+///
+/// # Errors
+/// See [`OffsetsError`].
+pub async fn restore(
+    cluster: &Cluster,
+    saved: &SavedOffsets,
+    undo_file: Option<&Path>,
+) -> Result<OffsetsChanged, OffsetsError> {
+    reset::movable(cluster, &saved.group).await?;
+    let partitions: Vec<At> = saved.offsets.iter().map(|offset| (offset.topic.clone(), offset.partition)).collect();
+    let undo_file = way_back::write(cluster, &saved.group, &partitions, undo_file).await?;
+    outcome(saved::restore(cluster, saved).await.map(|()| Vec::new()), undo_file)
+}
+
+fn outcome(evicted: Result<Vec<String>>, undo_file: PathBuf) -> Result<OffsetsChanged, OffsetsError> {
+    match evicted {
+        Ok(evicted) => Ok(OffsetsChanged { undo_file, evicted }),
+        Err(cause) => Err(OffsetsError { cause, undo_file: Some(undo_file) }),
+    }
+}
