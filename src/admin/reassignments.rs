@@ -17,7 +17,7 @@ use super::topics::{PartitionPath, TopicPath, partition_place, topic_of, topic_p
 use logbus_client::{At, ClientConfig, Cluster, Topics};
 use logbus_ops::reassign::apply::{self, Order, Throttle};
 use logbus_ops::reassign::progress::{self, PartitionProgress};
-use logbus_ops::reassign::{Move, Plan, gather, plan};
+use logbus_ops::reassign::{Move, Plan, plan};
 use logbus_ops::undo;
 use logbus_ops::workflows::drain::{self, DrainError};
 

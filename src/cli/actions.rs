@@ -45,7 +45,7 @@ impl<'a> Actions<'a> {
         resource: &'static str,
         dry_run: bool,
     ) -> Result<Actions<'a>, CliError> {
-        output.check(&[(); 0], |_| table(&[]))?;
+        output.validate(&[(); 0], |_, _| table(&[]))?;
         let action = if dry_run { format!("{action} (dry run)") } else { action.to_owned() };
         Ok(Actions { output, action, resource, dry_run, told: Vec::new() })
     }
@@ -119,11 +119,11 @@ impl<'a> Actions<'a> {
         };
         if !self.is_for_a_person() {
             let done = self.told.iter().filter(|told| told.done);
-            self.output.print(
+            self.output.show(
                 "actions",
                 &self.told,
                 || done.map(|told| told.name.clone()).collect(),
-                |_| table(&self.told),
+                |_, _| table(&self.told),
             )?;
         } else if self.dry_run && exit != Exit::Failed {
             say(&format!("Nothing was changed: {way}.\n"))?;

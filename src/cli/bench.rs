@@ -17,7 +17,7 @@ use indicatif::{ProgressBar, ProgressStyle};
 
 use super::connect::Connect;
 use super::error::{CliError, Exit};
-use super::human;
+use crate::style::Style;
 use logbus_cli_common::terminal::takes_bars;
 use logbus_client::Cluster;
 use logbus_ops::bench::{Percentiles, Progress, Spent};
@@ -104,16 +104,16 @@ fn latencies(p: &Percentiles) -> impl Iterator<Item = String> {
     [p.p50_ms, p.p90_ms, p.p99_ms, p.p999_ms, p.max_ms, p.mean_ms].map(millis).into_iter()
 }
 
-fn per_second(bytes: f64) -> String {
-    format!("{}/s", human::size(bytes as i64))
+fn per_second(bytes: f64, style: Style) -> String {
+    format!("{}/s", style.size(bytes as i64))
 }
 
 const SPENT: [&str; 3] = [">BROKER CPU S/GB", ">CPU S/M RECORDS", ">RSS"];
 
-fn spent(broker: Option<&Spent>) -> [String; 3] {
+fn spent(broker: Option<&Spent>, style: Style) -> [String; 3] {
     broker.map_or_else(Default::default, |s| {
         let cpu = |seconds: f64| format!("{seconds:.3}");
-        [cpu(s.cpu_seconds_per_gb), cpu(s.cpu_seconds_per_million), human::size(s.rss_bytes as i64)]
+        [cpu(s.cpu_seconds_per_gb), cpu(s.cpu_seconds_per_million), style.size(s.rss_bytes as i64)]
     })
 }
 

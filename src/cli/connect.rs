@@ -10,7 +10,7 @@ use parking_lot::Mutex;
 
 use super::error::{CliError, Exit};
 use super::partial_answer::PartialAnswer;
-use super::{human, note, progress};
+use super::{display, note, progress};
 use logbus_cli_common::run_future::run_future;
 use logbus_client::{ClientConfig, Cluster, Properties, parse_bootstrap};
 use logbus_machine::profiles::Profiles;
@@ -34,7 +34,7 @@ pub struct Connect {
     #[arg(long, value_name = "FILE", help_heading = "Cluster")]
     command_config: Option<PathBuf>,
     /// Longest time for the whole operation; brokers that are slow have a quarter of it each [default: 30s]
-    #[arg(long, value_name = "TIME", value_parser = human::parse_duration, help_heading = "Cluster")]
+    #[arg(long, value_name = "TIME", value_parser = display::parse_duration, help_heading = "Cluster")]
     timeout: Option<Duration>,
     /// The cluster that was queried since evidence was last gathered. Clones share it.
     #[arg(skip)]

@@ -10,7 +10,7 @@ use format::Formatter;
 
 use super::connect::{Connect, block_on};
 use super::error::{CliError, Exit};
-use super::{human, note};
+use super::{display, note};
 use logbus_client::{At, Cluster, Consumer, ConsumerConfig, Isolation, OffsetAt, PartitionRecords, StartAt};
 use logbus_model::TimestampMs;
 use logbus_ops::read::parse_start;
@@ -37,7 +37,7 @@ pub struct Args {
     #[arg(short = 'n', long, value_name = "N")]
     max_messages: Option<u64>,
     /// Stop when nothing has come for so long
-    #[arg(long, value_name = "TIME", value_parser = human::parse_duration)]
+    #[arg(long, value_name = "TIME", value_parser = display::parse_duration)]
     idle: Option<Duration>,
     /// Read as a member of this group, committing as it goes
     #[arg(short, long, value_name = "GROUP")]
@@ -73,7 +73,7 @@ fn parse_until(text: &str) -> Result<Until, String> {
     Ok(match (text, text.parse::<i64>()) {
         ("end" | "latest", _) => Until::End,
         (_, Ok(n)) if n >= 0 => Until::Offset(n),
-        _ => Until::Time(human::parse_time(text, TimestampMs::now().0)?),
+        _ => Until::Time(display::parse_time(text, TimestampMs::now().0)?),
     })
 }
 
@@ -108,9 +108,9 @@ impl Args {
         if !self.quiet && (result.is_ok() || seen.records > 0) {
             note!(
                 "read {} records, {}, in {}",
-                human::grouped(seen.records as i64),
-                human::size(seen.bytes as i64),
-                human::duration(started.elapsed()),
+                display::grouped(seen.records as i64),
+                display::size(seen.bytes as i64),
+                display::duration(started.elapsed()),
             );
         }
         result.map(|()| Exit::Done)

@@ -8,10 +8,11 @@ use std::time::Duration;
 use indicatif::{ProgressBar, ProgressStyle};
 
 use super::connect::{Connect, block_on};
+use super::display;
 use super::error::{CliError, Exit};
-use super::human;
 use super::output::Output;
 use super::table::Table;
+use crate::style::Style;
 use logbus_cli_common::terminal::takes_bars;
 use logbus_client::{
     ClientConfig, ClientError, Cluster, Guard, ProducerConfig, Properties, StartAt, Topics, parse_bootstrap,
@@ -138,7 +139,7 @@ struct Common {
 }
 
 fn parse_time(text: &str) -> Result<i64, String> {
-    human::parse_time(text, TimestampMs::now().0)
+    display::parse_time(text, TimestampMs::now().0)
 }
 
 impl CopyArgs {
@@ -268,7 +269,7 @@ impl Common {
     }
 
     fn carry_out(&self, job: &Job) -> Result<Exit, CliError> {
-        self.output.check(&(), |_| table(&Report::default()))?;
+        self.output.validate(&(), |_, style| table(&Report::default(), style))?;
         let stop = Arc::new(AtomicBool::new(false));
         let bar = Bar::new();
         let report = block_on(async {
@@ -284,12 +285,12 @@ impl Common {
     }
 
     fn report(&self, job: &Job, report: &Report) -> Result<Exit, CliError> {
-        self.output.pages(
+        self.output.show_pages(
             "copy",
             report,
             || vec![report.from.clone()],
             |_| text(report, self.dry_run),
-            |_| table(report),
+            |_, style| table(report, style),
         )?;
         if report.interrupted {
             match &job.resume {
@@ -338,13 +339,13 @@ fn is_same_cluster(one: &ClientConfig, other: &ClientConfig) -> Result<bool, Cli
 
 fn text(report: &Report, dry_run: bool) -> String {
     let counts = &report.counts;
-    let n = |n: u64| human::grouped(i64::try_from(n).unwrap_or(i64::MAX));
+    let n = |n: u64| display::grouped(i64::try_from(n).unwrap_or(i64::MAX));
     let verb = if dry_run { "would copy" } else { "copied" };
-    let size = human::size(i64::try_from(counts.bytes).unwrap_or(i64::MAX));
+    let size = display::size(i64::try_from(counts.bytes).unwrap_or(i64::MAX));
     let mut text = format!(
         "{verb} {} records, {size}, in {}",
         n(counts.copied),
-        human::duration(Duration::from_millis(report.took_ms))
+        display::duration(Duration::from_millis(report.took_ms))
     );
     if counts.filtered > 0 {
         text.push_str(&format!("; {} left out", n(counts.filtered)));
@@ -356,16 +357,16 @@ fn text(report: &Report, dry_run: bool) -> String {
     text
 }
 
-fn table(report: &Report) -> Table {
+fn table(report: &Report, style: Style) -> Table {
     let columns = ["FROM", ">READ", ">COPIED", ">SIZE", ">LEFT OUT", ">THERE ALREADY", ">UNROUTED", "RESUMED"];
     let mut table = Table::new(&columns);
     let counts = &report.counts;
-    let n = |n: u64| human::grouped(i64::try_from(n).unwrap_or(i64::MAX));
+    let n = |n: u64| style.grouped(i64::try_from(n).unwrap_or(i64::MAX));
     table.row([
         report.from.clone(),
         n(counts.read),
         n(counts.copied),
-        human::size(i64::try_from(counts.bytes).unwrap_or(i64::MAX)),
+        style.size(i64::try_from(counts.bytes).unwrap_or(i64::MAX)),
         n(counts.filtered),
         n(counts.already_there),
         n(counts.unrouted),
@@ -389,7 +390,7 @@ impl Bar {
         let Some(bar) = &self.0 else { return };
         bar.set_length(seen.counts.read + seen.left.unwrap_or(0));
         bar.set_position(seen.counts.read);
-        bar.set_message(format!("{} copied", human::grouped(i64::try_from(seen.counts.copied).unwrap_or(i64::MAX))));
+        bar.set_message(format!("{} copied", display::grouped(i64::try_from(seen.counts.copied).unwrap_or(i64::MAX))));
     }
 
     fn finish(&self) {

@@ -66,7 +66,7 @@ impl Args {
         if !is_table {
             let failed = || report.steps.iter().filter(|step| step.health == Health::Failed);
             let names = || failed().map(|step| step.step.to_owned()).collect();
-            self.output.print("checkup", &report, names, |_| table(&report.steps))?;
+            self.output.show("checkup", &report, names, |_, _| table(&report.steps))?;
         }
         verdict(&report)
     }

@@ -18,8 +18,8 @@ use progress::{InFile, Progress};
 use summary::Summary;
 
 use self::error::{ShowError, plain_words, tell};
+use super::display;
 use super::error::{CliError, Exit};
-use super::human;
 use super::output::Output;
 use logbus_cli_common::terminal::Shown;
 use logbus_java_regex::JavaRegex;
@@ -156,7 +156,7 @@ impl DumpLog {
     fn filter(&self) -> Result<Filter, CliError> {
         let now = TimestampMs::now().0;
         let time = |text: &Option<String>| {
-            text.as_deref().map(|text| human::parse_time(text, now)).transpose().map_err(CliError::usage)
+            text.as_deref().map(|text| display::parse_time(text, now)).transpose().map_err(CliError::usage)
         };
         let (from, to) = (time(&self.from_time)?, time(&self.to_time)?);
         let times = (from.is_some() || to.is_some()).then(|| from.unwrap_or(i64::MIN)..=to.unwrap_or(i64::MAX));

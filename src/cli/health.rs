@@ -3,10 +3,11 @@
 use std::time::Duration;
 
 use super::connect::Connect;
+use super::display;
 use super::error::{CliError, Exit};
-use super::human;
 use super::output::Listing;
 use super::table::Table;
+use crate::style::Style;
 use logbus_ops::health::{self, Check, Level, Limits, Look, Unit};
 
 /// Say whether the cluster is well; exit code 5 if a check fails
@@ -36,10 +37,10 @@ pub struct Args {
     #[arg(long, value_name = "RECORDS", default_value_t = Limits::default().lag_warn, help_heading = "Limits")]
     lag_warn: u64,
     /// Time that a transaction may hold readers of committed records back before it is worth a warning
-    #[arg(long, value_name = "TIME", default_value = "1m", value_parser = human::parse_duration, help_heading = "Limits")]
+    #[arg(long, value_name = "TIME", default_value = "1m", value_parser = display::parse_duration, help_heading = "Limits")]
     transaction: Duration,
     /// Time of a request, 99th percentile, that is too long
-    #[arg(long, value_name = "TIME", default_value = "100ms", value_parser = human::parse_duration, help_heading = "Limits")]
+    #[arg(long, value_name = "TIME", default_value = "100ms", value_parser = display::parse_duration, help_heading = "Limits")]
     p99: Duration,
     /// Changes of ISRs a minute that are too many
     #[arg(long, value_name = "N", default_value_t = Limits::default().isr_changes, help_heading = "Limits")]
@@ -54,13 +55,13 @@ pub struct Args {
     #[arg(long, value_name = "PERCENT", default_value_t = 80, value_parser = clap::value_parser!(u8).range(0..=100), help_heading = "Limits")]
     network_use: u8,
     /// Time before the end of a broker's certificate that is worth a warning, or a quarter of its life if that is shorter
-    #[arg(long, value_name = "TIME", default_value = "14d", value_parser = human::parse_duration, help_heading = "Limits")]
+    #[arg(long, value_name = "TIME", default_value = "14d", value_parser = display::parse_duration, help_heading = "Limits")]
     certificate: Duration,
     /// What the network of a broker carries in a second, 125MB for instance
     #[arg(long, value_name = "RATE", value_parser = crate::partitions::carry_out::rate)]
     network: Option<u64>,
     /// How long to watch ISRs, requests and traffic; 0 leaves out what needs time
-    #[arg(long, value_name = "TIME", default_value = "1s", value_parser = human::parse_duration)]
+    #[arg(long, value_name = "TIME", default_value = "1s", value_parser = display::parse_duration)]
     sample: Duration,
     /// Let warnings fail too
     #[arg(long)]
@@ -96,12 +97,18 @@ impl Args {
 
     fn report(self) -> Result<Exit, CliError> {
         let (limits, look) = (self.limits(), Look { sample: self.sample, network: self.network });
-        let doing = format!("asking the cluster, and watching it for {}", human::duration(self.sample));
+        let doing = format!("asking the cluster, and watching it for {}", display::duration(self.sample));
         let checks =
             self.connect.run_shown(&doing, |cluster| async move { health::check(&cluster, look, &limits).await })?;
         let bad = |check: &&Check| check.level == Level::Fail || self.strict && check.level == Level::Warn;
         let names = || checks.iter().filter(bad).map(|check| check.check.to_owned()).collect();
-        self.output.pages("health", &checks, names, |_| table(&checks).render_with(false), |_| table(&checks))?;
+        self.output.show_pages(
+            "health",
+            &checks,
+            names,
+            |_| table(&checks, Style::Human).render_with(false),
+            |_, style| table(&checks, style),
+        )?;
         let failed: Vec<&Check> = checks.iter().filter(bad).collect();
         if failed.is_empty() {
             return Ok(Exit::Done);
@@ -116,10 +123,10 @@ impl Args {
     }
 }
 
-fn table(checks: &[Check]) -> Table {
+fn table(checks: &[Check], style: Style) -> Table {
     let mut table = Table::new(&["LEVEL", "CHECK", ">VALUE", ">LIMIT", "DETAIL"]);
     for check in checks {
-        let limit = value(check.limit, check.unit);
+        let limit = value(check.limit, check.unit, style);
         table.row([
             match check.level {
                 Level::Fail => "FAIL",
@@ -129,18 +136,18 @@ fn table(checks: &[Check]) -> Table {
             }
             .to_owned(),
             check.check.to_owned(),
-            human::or_empty(check.value, |found| value(found, check.unit)),
-            if human::is_exact() { limit } else { format!("({limit})") },
+            display::or_empty(check.value, |found| value(found, check.unit, style)),
+            if style.is_exact() { limit } else { format!("({limit})") },
             check.detail.clone(),
         ]);
     }
     table
 }
 
-fn value(value: f64, unit: Unit) -> String {
-    let exact = human::is_exact();
+fn value(value: f64, unit: Unit, style: Style) -> String {
+    let exact = style.is_exact();
     match unit {
-        Unit::Count => human::count(value as i64),
+        Unit::Count => style.count(value as i64),
         _ if exact => format!("{value:.3}"),
         Unit::Ms => format!("{value:.1} ms"),
         Unit::Percent => format!("{value:.0} %"),

@@ -1,11 +1,12 @@
 //! `logbus isr`.
 
 use super::connect::Connect;
+use super::display;
 use super::error::{CliError, Exit};
-use super::human;
 use super::output::Listing;
 use super::partial_answer::PartialAnswer;
 use super::table::Table;
+use crate::style::Style;
 use logbus_model::TimestampMs;
 use logbus_ops::isr::{self, OutOfSync, Why};
 
@@ -39,7 +40,7 @@ impl Args {
             return Ok(untold.end(false));
         }
         let names = || found.iter().map(|f| format!("{}:{}", f.topic, f.partition)).collect();
-        self.output.print("isr", &found, names, |_| table(&found))?;
+        self.output.show("isr", &found, names, |_, style| table(&found, style))?;
         if self.output.is_table() {
             let out: std::collections::BTreeSet<i32> = found.iter().map(|f| f.replica).collect();
             let next: Vec<String> = out.iter().map(|id| format!("logbus brokers describe {id}")).collect();
@@ -55,7 +56,7 @@ impl Args {
     }
 }
 
-fn table(found: &[OutOfSync]) -> Table {
+fn table(found: &[OutOfSync], style: Style) -> Table {
     let mut table =
         Table::new(&["TOPIC", ">P", ">LEADER", "ISR", ">MIN", ">OUT", "SINCE", ">BEHIND REC", ">BEHIND BYTES", "WHY"]);
     let now = TimestampMs::now().0;
@@ -63,22 +64,22 @@ fn table(found: &[OutOfSync]) -> Table {
         table.row([
             f.topic.clone(),
             f.partition.to_string(),
-            human::or_empty(f.leader, |id| id.to_string()),
-            human::ids(&f.isr),
+            display::or_empty(f.leader, |id| id.to_string()),
+            display::ids(&f.isr),
             f.min_isr.to_string(),
             f.replica.to_string(),
-            human::or_empty(f.since_ms, |since| human::millis((now - since).max(0))),
-            human::or_empty(f.behind_records, |records| records.to_string()),
-            human::or_empty(f.behind_bytes, human::size),
-            why(f),
+            display::or_empty(f.since_ms, |since| style.millis((now - since).max(0))),
+            display::or_empty(f.behind_records, |records| records.to_string()),
+            display::or_empty(f.behind_bytes, |bytes| style.size(bytes)),
+            why(f, style),
         ]);
     }
     table
 }
 
-fn why(f: &OutOfSync) -> String {
+fn why(f: &OutOfSync, style: Style) -> String {
     let id = f.replica;
-    let silent = f.silent_ms.map_or_else(String::new, |ms| format!("; silent for {}", human::millis(ms)));
+    let silent = f.silent_ms.map_or_else(String::new, |ms| format!("; silent for {}", style.millis(ms)));
     match f.why {
         Why::NotRegistered => format!("broker {id} is not registered, or down{silent}"),
         Why::Fenced => format!("broker {id} is fenced: it sends no heartbeats, or is starting or stopping{silent}"),

@@ -5,11 +5,12 @@ use std::time::Duration;
 use serde::Serialize;
 
 use super::connect::Connect;
+use super::display;
 use super::error::{CliError, Exit};
-use super::human;
 use super::output::Listing;
 use super::partial_answer::PartialAnswer;
 use super::table::Table;
+use crate::style::Style;
 use logbus_cli_common::terminal::cell;
 use logbus_model::{SortRows as _, SuggestedCommand};
 use logbus_ops::lag::{self, Lags, TopicLag, Verdict};
@@ -25,13 +26,13 @@ pub struct Args {
     all: bool,
     /// How long to watch the groups read; 0 leaves out OUT/S and what follows from it [default: 6s for groups that are
     /// named, 1s for all]
-    #[arg(long, value_name = "TIME", value_parser = human::parse_duration)]
+    #[arg(long, value_name = "TIME", value_parser = display::parse_duration)]
     sample: Option<Duration>,
     /// Exit with 5 when a lag is above so many records
     #[arg(long, value_name = "RECORDS")]
     max: Option<i64>,
     /// Exit with 5 when a lag is above so much time
-    #[arg(long, value_name = "TIME", value_parser = human::parse_duration)]
+    #[arg(long, value_name = "TIME", value_parser = display::parse_duration)]
     max_time: Option<Duration>,
     #[command(flatten)]
     connect: Connect,
@@ -69,7 +70,7 @@ impl Args {
         let groups = (!self.groups.is_empty()).then(|| self.groups.clone());
         // Whoever names a group wants to know how fast it reads; whoever asks for all wants to know which to name.
         let sample = self.sample.unwrap_or(if groups.is_some() { NAMED_SAMPLE } else { ALL_SAMPLE });
-        let doing = format!("watching for {} how fast groups read", human::duration(sample));
+        let doing = format!("watching for {} how fast groups read", display::duration(sample));
         let operation = |cluster| async move { lag::lag(&cluster, groups.as_deref(), sample).await };
         let (Lags { mut rows, untold: silent }, evidence) = self.connect.run_proven(&doing, operation)?;
         let mut untold = PartialAnswer::of(&evidence);
@@ -83,7 +84,7 @@ impl Args {
         if !rows.is_empty() || !self.output.is_table() {
             let names = || rows.iter().map(|r| r.group.clone()).collect();
             let shown: Vec<Shown<'_>> = rows.iter().map(Shown::new).collect();
-            self.output.print("lag", &shown, names, |_| table(&rows))?;
+            self.output.show("lag", &shown, names, |_, style| table(&rows, style))?;
         }
         if untold.is_empty() && self.output.is_table() {
             self.print_hints(&rows);
@@ -145,27 +146,27 @@ fn min_lag_ms(row: &TopicLag) -> Option<i64> {
 }
 
 /// Shows a figure, or else its lower bound. CSV has plain numbers, so the cell stays empty there.
-fn or_at_least(exact: Option<i64>, min: Option<i64>, show: impl Fn(i64) -> String) -> String {
+fn or_at_least(exact: Option<i64>, min: Option<i64>, show: impl Fn(i64) -> String, style: Style) -> String {
     match (exact, min) {
-        (None, Some(min @ 1..)) if !human::is_exact() => format!("≥ {}", show(min)),
-        _ => human::or_empty(exact, show),
+        (None, Some(min @ 1..)) if !style.is_exact() => format!("≥ {}", show(min)),
+        _ => display::or_empty(exact, show),
     }
 }
 
-fn table(rows: &[TopicLag]) -> Table {
+fn table(rows: &[TopicLag], style: Style) -> Table {
     let mut table = Table::new(&["GROUP", "TOPIC", ">LAG REC", ">LAG TIME", ">IN/S", ">OUT/S", "DRAINS IN", "VERDICT"]);
     for row in rows {
         table.row([
             row.group.clone(),
             row.topic.clone(),
-            or_at_least(row.lag, Some(row.min_unread()), human::count),
-            or_at_least(row.lag_ms, min_lag_ms(row), |ms| human::duration(Duration::from_secs(ms as u64 / 1000))),
-            human::or_empty(row.in_rate, human::rate),
-            human::or_empty(row.out_rate, human::rate),
+            or_at_least(row.lag, Some(row.min_unread()), |n| style.count(n), style),
+            or_at_least(row.lag_ms, min_lag_ms(row), |ms| style.duration(Duration::from_secs(ms as u64 / 1000)), style),
+            display::or_empty(row.in_rate, |rate| style.rate(rate)),
+            display::or_empty(row.out_rate, |rate| style.rate(rate)),
             match row.drains_in_s {
-                Some(seconds) => human::duration(Duration::from_secs(seconds.ceil().min(1e12) as u64)),
+                Some(seconds) => style.duration(Duration::from_secs(seconds.ceil().min(1e12) as u64)),
                 None if row.verdict.lasts() => "never".into(),
-                None => human::EMPTY.into(),
+                None => display::EMPTY.into(),
             },
             row.reason(),
         ]);

@@ -117,7 +117,7 @@ impl ListArgs {
         let found = look(&self.folder, &program()?)?;
         let names =
             || found.iter().filter(|l| l.state == LinkState::Ours).map(|l| l.path.display().to_string()).collect();
-        self.output.print("links", &found, names, |_| {
+        self.output.show("links", &found, names, |_, _| {
             let mut table = Table::new(&["NAME", "STATE"]);
             for link in &found {
                 let state = match link.state {

@@ -11,8 +11,8 @@ use std::time::Duration;
 use clap::{Args, Subcommand};
 
 use super::connect::{self, block_on};
+use super::display;
 use super::error::{CliError, Exit};
-use super::human;
 use logbus_ops::metrics::{self, Family, MetricsError, Sample};
 
 /// The verbs.
@@ -57,7 +57,7 @@ struct Admin {
     #[arg(long, value_name = "FILE", help_heading = "Cluster")]
     command_config: Option<PathBuf>,
     /// Longest time for an answer
-    #[arg(long, value_name = "TIME", default_value = "10s", value_parser = human::parse_duration, help_heading = "Cluster")]
+    #[arg(long, value_name = "TIME", default_value = "10s", value_parser = display::parse_duration, help_heading = "Cluster")]
     timeout: Duration,
 }
 

@@ -3,8 +3,8 @@
 use clap::Subcommand;
 
 use super::connect::Connect;
+use super::display;
 use super::error::{CliError, Exit};
-use super::human;
 use super::output::Listing;
 use super::table::Table;
 use logbus_client::{Isolation, OffsetAt};
@@ -50,7 +50,7 @@ fn parse_at(text: &str) -> Result<At, String> {
         "earliest-local" => OffsetAt::EarliestLocal,
         "latest-tiered" => OffsetAt::LatestTiered,
         "earliest-pending-upload" => OffsetAt::EarliestPendingUpload,
-        time => OffsetAt::Time(TimestampMs(human::parse_time(time, TimestampMs::now().0)?)),
+        time => OffsetAt::Time(TimestampMs(display::parse_time(time, TimestampMs::now().0)?)),
     }))
 }
 
@@ -75,14 +75,19 @@ impl GetArgs {
             offsets::get(&cluster, &topics, partitions.as_deref(), at, isolation).await
         })?;
         let names = || rows.iter().map(|r| format!("{}-{}", r.topic, r.partition)).collect();
-        self.output.print("offsets", &rows, names, |_| {
+        self.output.show("offsets", &rows, names, |_, style| {
             let mut table = Table::new(&["TOPIC", ">P", ">OFFSET", "TIME"]);
             for r in &rows {
                 let time = match r.error {
                     Some(error) => error.name().to_lowercase().replace('_', " "),
-                    None => human::or_empty(r.timestamp_ms, human::time_millis),
+                    None => display::or_empty(r.timestamp_ms, |ms| style.time_millis(ms)),
                 };
-                table.row([r.topic.clone(), r.partition.to_string(), human::or_empty(r.offset, human::grouped), time]);
+                table.row([
+                    r.topic.clone(),
+                    r.partition.to_string(),
+                    display::or_empty(r.offset, |n| style.grouped(n)),
+                    time,
+                ]);
             }
             table
         })?;

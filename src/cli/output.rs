@@ -11,8 +11,9 @@ use serde::Serialize;
 use serde_json::Value;
 
 use super::error::CliError;
+use super::style::Style;
 use super::table::Table;
-use super::{human, watch, yaml};
+use super::{display, watch, yaml};
 use logbus_cli_common::terminal;
 use logbus_model::SortRows as _;
 
@@ -141,29 +142,33 @@ impl Output {
 
     /// Refuses columns and orders that the answer will not have. What changes something asks before it does: afterwards it
     /// would be done, and not be told. `data` is as the document will be, `&()` for one that is no list.
-    pub fn check<T: Serialize + ?Sized>(&self, data: &T, table: impl Fn(bool) -> Table) -> Result<(), CliError> {
-        let names = || vec![String::new(); table(true).len()];
-        self.text("", data, names, &table).map(drop)
+    pub fn validate<T: Serialize + ?Sized>(
+        &self,
+        data: &T,
+        table: impl Fn(bool, Style) -> Table,
+    ) -> Result<(), CliError> {
+        let names = || vec![String::new(); table(true, Style::Human).len()];
+        self.render("", data, names, &table).map(drop)
     }
 
     /// Prints `data` in the form that was asked for. `table` makes the rows, with all columns when asked with `true`.
-    pub fn print<T: Serialize + ?Sized>(
+    pub fn show<T: Serialize + ?Sized>(
         &self,
         kind: &'static str,
         data: &T,
         names: impl FnOnce() -> Vec<String>,
-        table: impl Fn(bool) -> Table,
+        table: impl Fn(bool, Style) -> Table,
     ) -> Result<(), CliError> {
-        say(&self.text(kind, data, names, table)?)
+        say(&self.render(kind, data, names, table)?)
     }
 
-    /// What [`Output::print`] prints.
-    pub fn text<T: Serialize + ?Sized>(
+    /// What [`Output::show`] prints.
+    pub fn render<T: Serialize + ?Sized>(
         &self,
         kind: &'static str,
         data: &T,
         names: impl FnOnce() -> Vec<String>,
-        table: impl Fn(bool) -> Table,
+        table: impl Fn(bool, Style) -> Table,
     ) -> Result<String, CliError> {
         let mut names = Some(names);
         self.text_of(kind, &|| to_value(data), &mut || names.take().map_or_else(Vec::new, |names| names()), &table)
@@ -175,15 +180,15 @@ impl Output {
         kind: &'static str,
         data: &dyn Fn() -> Result<Value, CliError>,
         names: &mut dyn FnMut() -> Vec<String>,
-        table: &dyn Fn(bool) -> Table,
+        table: &dyn Fn(bool, Style) -> Table,
     ) -> Result<String, CliError> {
         match self.format {
             Format::Table | Format::Wide => {
                 let wide = self.is_wide() || !self.columns.is_empty();
-                Ok(self.arranged(table(wide), table)?.render_with(!self.no_headers))
+                Ok(self.arranged(table(wide, Style::Human), table)?.render_with(!self.no_headers))
             }
             Format::Csv => {
-                let exact = human::exactly(|| table(true));
+                let exact = table(true, Style::Exact);
                 Ok(self.arranged(exact, table)?.csv(!self.no_headers))
             }
             Format::Name => {
@@ -232,18 +237,18 @@ impl Output {
 
     /// Prints an answer that a person reads as pages rather than as rows; `table` has the rows of all pages, for who
     /// asks for columns, an order or CSV.
-    pub fn pages<T: Serialize + ?Sized>(
+    pub fn show_pages<T: Serialize + ?Sized>(
         &self,
         kind: &'static str,
         data: &T,
         names: impl FnOnce() -> Vec<String>,
         page: impl FnOnce(bool) -> String,
-        table: impl Fn(bool) -> Table,
+        table: impl Fn(bool, Style) -> Table,
     ) -> Result<(), CliError> {
         if self.is_table() && !self.is_arranged() {
             return say(&page(self.is_wide()));
         }
-        self.print(kind, data, names, table)
+        self.show(kind, data, names, table)
     }
 
     /// Prints a document that has no rows.
@@ -260,7 +265,7 @@ impl Output {
     }
 
     /// The rows in the order and with the columns that were asked for.
-    fn arranged(&self, mut shown: Table, table: &dyn Fn(bool) -> Table) -> Result<Table, CliError> {
+    fn arranged(&self, mut shown: Table, table: &dyn Fn(bool, Style) -> Table) -> Result<Table, CliError> {
         if let Some(order) = self.order(table)? {
             shown.reorder(&order);
         }
@@ -272,18 +277,18 @@ impl Output {
     }
 
     /// The order of the rows, found on exact values: `1.2 GiB` does not sort as text.
-    fn order(&self, table: &dyn Fn(bool) -> Table) -> Result<Option<Vec<usize>>, CliError> {
+    fn order(&self, table: &dyn Fn(bool, Style) -> Table) -> Result<Option<Vec<usize>>, CliError> {
         let Some(sort) = &self.sort else { return Ok(None) };
-        let exact = human::exactly(|| table(true));
+        let exact = table(true, Style::Exact);
         let column = find(&exact, &sort.column)?;
-        let keys: Vec<&str> = exact.column(column).collect();
+        let keys: Vec<&str> = exact.column(column).map(|cell| if cell == display::EMPTY { "" } else { cell }).collect();
         let mut order: Vec<usize> = (0..keys.len()).collect();
         order.sort_rows_by(|&a, &b| compare(keys[a], keys[b], sort.descending));
         Ok(Some(order))
     }
 
     /// The order for a form that is not made of the rows, but of as many things as there are rows.
-    fn order_of(&self, table: &dyn Fn(bool) -> Table, things: usize) -> Result<Option<Vec<usize>>, CliError> {
+    fn order_of(&self, table: &dyn Fn(bool, Style) -> Table, things: usize) -> Result<Option<Vec<usize>>, CliError> {
         if !self.columns.is_empty() {
             return Err(
                 CliError::usage("--columns goes with tables and csv").with_hint("`jq` takes fields out of -o json")
@@ -364,13 +369,13 @@ pub fn say(text: &str) -> Result<(), CliError> {
 mod tests {
     use super::*;
 
-    fn table(wide: bool) -> Table {
+    fn table(wide: bool, style: Style) -> Table {
         let mut columns = vec!["TOPIC", ">SIZE", "LAST RECORD"];
         columns.extend(wide.then_some("ID"));
         let mut table = Table::new(&columns);
         for (name, size) in [("small", Some(900)), ("none", None), ("large", Some(3 << 30)), ("middle", Some(2 << 20))]
         {
-            let mut row = vec![name.to_owned(), human::or_empty(size, human::size), "now".to_owned()];
+            let mut row = vec![name.to_owned(), display::or_empty(size, |bytes| style.size(bytes)), "now".to_owned()];
             row.extend(wide.then(|| format!("id of {name}")));
             table.row(row);
         }
@@ -386,7 +391,7 @@ mod tests {
     }
 
     fn first_column(output: &Output) -> Vec<String> {
-        let arranged = output.arranged(table(true), &table).unwrap();
+        let arranged = output.arranged(table(true, Style::Human), &table).unwrap();
         arranged.column(0).map(str::to_owned).collect()
     }
 
@@ -398,9 +403,9 @@ mod tests {
 
     #[test]
     fn columns_come_in_the_order_asked_for_and_by_any_spelling() {
-        let shown = output(&["last-record", "ID", "topic"], None).arranged(table(true), &table).unwrap();
+        let shown = output(&["last-record", "ID", "topic"], None).arranged(table(true, Style::Human), &table).unwrap();
         assert_eq!(shown.headers().collect::<Vec<_>>(), ["LAST RECORD", "ID", "TOPIC"]);
-        assert!(output(&["colour"], None).arranged(table(true), &table).is_err());
+        assert!(output(&["colour"], None).arranged(table(true, Style::Human), &table).is_err());
     }
 
     #[test]

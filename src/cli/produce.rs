@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 
 use super::connect::{Connect, block_on};
 use super::error::{CliError, Exit};
-use super::{human, note};
+use super::{display, note};
 use logbus_cli_common::lines;
 use logbus_cli_common::lines::LineTooLong;
 use logbus_client::{Cluster, Producer, ProducerConfig, ProducerRecord};
@@ -40,10 +40,10 @@ pub struct Args {
     #[arg(short = 'z', long, value_name = "CODEC")]
     compression: Option<String>,
     /// How long a batch waits for more [default: 5ms]
-    #[arg(long, value_name = "TIME", value_parser = human::parse_duration)]
+    #[arg(long, value_name = "TIME", value_parser = display::parse_duration)]
     linger: Option<Duration>,
     /// Bytes of a batch before compression [default: 256KiB]
-    #[arg(long, value_name = "SIZE", value_parser = human::parse_size)]
+    #[arg(long, value_name = "SIZE", value_parser = display::parse_size)]
     batch_size: Option<u64>,
     /// all, 1 or 0
     #[arg(long, value_name = "ACKS")]
@@ -89,9 +89,9 @@ impl Args {
         if !self.quiet {
             note!(
                 "sent {} records, {}, in {}",
-                human::grouped(sent.records as i64),
-                human::size(sent.bytes as i64),
-                human::duration(started.elapsed()),
+                display::grouped(sent.records as i64),
+                display::size(sent.bytes as i64),
+                display::duration(started.elapsed()),
             );
         }
         Ok(if sent.cut > 0 { Exit::Partly } else { Exit::Done })
@@ -116,7 +116,7 @@ impl Args {
                     1 => "the line before it was sent; it and what follows were not".to_owned(),
                     n => format!(
                         "the {} lines before it were sent; it and what follows were not",
-                        human::grouped(n as i64)
+                        display::grouped(n as i64)
                     ),
                 };
                 Err(error.with_details(vec![before]))
@@ -218,7 +218,7 @@ fn undelivered(error: logbus_client::ClientError, producer: &Producer) -> CliErr
     let done = producer.delivered();
     let error = CliError::from(error);
     if done > 0 {
-        error.with_details(vec![format!("{} records were acknowledged before", human::grouped(done as i64))])
+        error.with_details(vec![format!("{} records were acknowledged before", display::grouped(done as i64))])
     } else {
         error
     }

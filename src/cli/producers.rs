@@ -3,10 +3,11 @@
 use clap::Subcommand;
 
 use super::connect::Connect;
+use super::display;
 use super::error::{CliError, Exit};
-use super::human;
 use super::output::Listing;
 use super::table::Table;
+use crate::style::Style;
 use logbus_client::At;
 use logbus_ops::transactions::{self, Producer};
 
@@ -80,7 +81,7 @@ impl Args {
             }
         }
         let names = || rows.iter().map(|row| row.producer.producer_id.to_string()).collect();
-        self.output.print("producers", &rows, names, |_| table(&rows))?;
+        self.output.show("producers", &rows, names, |_, style| table(&rows, style))?;
         Ok(match refused {
             0 => Exit::Done,
             n if n == partitions => Exit::Failed,
@@ -89,10 +90,10 @@ impl Args {
     }
 }
 
-fn table(rows: &[Row]) -> Table {
+fn table(rows: &[Row], style: Style) -> Table {
     let mut table =
         Table::new(&[">P", ">PRODUCER", ">EPOCH", ">COORD EPOCH", ">LAST SEQ", "LAST RECORD", ">OPEN SINCE OFFSET"]);
-    let known = |n: i32| human::or_empty((n >= 0).then_some(n), |n| n.to_string());
+    let known = |n: i32| display::or_empty((n >= 0).then_some(n), |n| n.to_string());
     for Row { partition, producer: p, .. } in rows {
         table.row([
             partition.to_string(),
@@ -100,8 +101,8 @@ fn table(rows: &[Row]) -> Table {
             p.producer_epoch.to_string(),
             known(p.coordinator_epoch),
             known(p.last_sequence),
-            human::or_empty((p.last_timestamp_ms >= 0).then_some(p.last_timestamp_ms), human::time),
-            human::or_empty(p.transaction_start, human::grouped),
+            display::or_empty((p.last_timestamp_ms >= 0).then_some(p.last_timestamp_ms), |ms| style.time(ms)),
+            display::or_empty(p.transaction_start, |n| style.grouped(n)),
         ]);
     }
     table

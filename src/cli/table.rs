@@ -4,6 +4,7 @@ use std::borrow::Cow;
 
 use comfy_table::{Cell, CellAlignment, Table as Grid, presets};
 
+use super::display::EMPTY;
 use logbus_cli_common::terminal;
 use logbus_ops::csv::{self, Quotes};
 
@@ -35,12 +36,7 @@ impl Table {
 
     /// Adds a row; an empty cell shows as `-`.
     pub fn row(&mut self, cells: impl IntoIterator<Item = String>) {
-        let exact = super::human::is_exact();
-        let cell = |text: String| match text.as_str() {
-            "" if !exact => super::human::EMPTY.to_owned(),
-            super::human::EMPTY if exact => String::new(),
-            _ => text,
-        };
+        let cell = |text: String| if text.is_empty() { EMPTY.to_owned() } else { text };
         self.rows.push(cells.into_iter().map(cell).collect());
     }
 
@@ -89,6 +85,7 @@ impl Table {
     pub fn csv(&self, headers: bool) -> String {
         let line = |row: &Vec<String>| {
             let cells = row.iter().zip(&self.columns).map(|(text, (_, side))| match side {
+                _ if text == EMPTY => Cow::Borrowed(""),
                 Side::Right if text.starts_with(['+', '-']) => Cow::Borrowed(text.as_str()),
                 _ => csv::inert(text),
             });

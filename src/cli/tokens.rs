@@ -6,8 +6,8 @@ mod list;
 use clap::Subcommand;
 
 use super::error::{CliError, Exit};
-use super::human;
 use super::table::Table;
+use crate::style::Style;
 use logbus_ops::tokens::{Principal, Token};
 
 /// The verbs.
@@ -40,7 +40,7 @@ fn parse_principal(text: &str) -> Result<Principal, String> {
     logbus_ops::acls::parse_principal(text).map_err(|_| format!("`{text}` is not TYPE:NAME, as User:alice"))
 }
 
-fn table(found: &[Token], wide: bool) -> Table {
+fn table(found: &[Token], wide: bool, style: Style) -> Table {
     let mut columns = vec!["TOKEN", "OWNER", "REQUESTER", "RENEWERS", "ISSUED", "EXPIRES", "AT THE LATEST"];
     if wide {
         columns.push("HMAC");
@@ -52,9 +52,9 @@ fn table(found: &[Token], wide: bool) -> Table {
             t.owner.clone(),
             t.requester.clone(),
             t.renewers.join(","),
-            human::time(t.issued_ms),
-            human::time(t.expires_ms),
-            human::time(t.max_ms),
+            style.time(t.issued_ms),
+            style.time(t.expires_ms),
+            style.time(t.max_ms),
         ];
         if wide {
             row.push(t.hmac.clone());

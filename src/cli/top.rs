@@ -11,8 +11,8 @@ use clap::ValueEnum;
 use serde::Serialize;
 
 use crate::connect::Connect;
+use crate::display;
 use crate::error::{CliError, Exit};
-use crate::human;
 use crate::output::Output;
 use crate::partitions::carry_out;
 use crate::table::Table;
@@ -33,7 +33,7 @@ pub struct Args {
     #[command(flatten)]
     connect: Connect,
     /// Time between samples
-    #[arg(long, short, value_name = "TIME", default_value = "1s", value_parser = human::parse_duration)]
+    #[arg(long, short, value_name = "TIME", default_value = "1s", value_parser = display::parse_duration)]
     interval: Duration,
     /// The tab to begin with
     #[arg(long, short = 's', value_enum, default_value = "overview")]
@@ -159,7 +159,7 @@ impl Args {
             Form::Table => runtime.block_on(tui::run(source, hands, options)),
             Form::Json => match runtime.block_on(tui::look(source, options)) {
                 Ok((picture, lacks)) => {
-                    Output::json().print("top", &Tabs::of(&picture), Vec::new, |_| Table::new(&[]))?;
+                    Output::json().show("top", &Tabs::of(&picture), Vec::new, |_, _| Table::new(&[]))?;
                     Ok(lacks)
                 }
                 Err(error) => Err(error),
@@ -197,7 +197,7 @@ fn replay(path: &Path, at: Option<&str>, output: Form, options: Options) -> Resu
     if output == Form::Json {
         let (mut picture, (_, until)) = (Picture::default(), recording.span());
         Player::new(recording).seek(&mut picture, at.unwrap_or(until)).map_err(CliError::failed)?;
-        Output::json().print("top", &Tabs::of(&picture), Vec::new, |_| Table::new(&[]))?;
+        Output::json().show("top", &Tabs::of(&picture), Vec::new, |_, _| Table::new(&[]))?;
         return Ok(Exit::Done);
     }
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;

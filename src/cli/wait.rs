@@ -5,8 +5,8 @@ use std::time::{Duration, Instant};
 use indicatif::ProgressBar;
 
 use super::connect::{Connect, block_on};
+use super::display;
 use super::error::{CliError, Exit};
-use super::human;
 use super::output::say;
 use logbus_cli_common::terminal::{line_for_err, takes_bars};
 use logbus_client::Cluster;
@@ -41,7 +41,7 @@ pub struct Args {
     #[arg(value_name = "NAME")]
     names: Vec<String>,
     /// Time between two looks
-    #[arg(long, value_name = "TIME", default_value = "1s", value_parser = human::parse_duration)]
+    #[arg(long, value_name = "TIME", default_value = "1s", value_parser = display::parse_duration)]
     interval: Duration,
     /// Say nothing when it holds
     #[arg(short, long)]
@@ -135,7 +135,7 @@ impl Line {
         if let Some(bar) = &self.0 {
             bar.set_message(format!(
                 "{}  {}",
-                human::duration(Duration::from_secs(begun.elapsed().as_secs())),
+                display::duration(Duration::from_secs(begun.elapsed().as_secs())),
                 line_for_err(why)
             ));
             bar.tick();
@@ -158,7 +158,7 @@ impl Args {
         let cluster = self.connect.cluster()?;
         let begun = Instant::now();
         let outcome = block_on(self.wait(&cluster, &condition, begun))?;
-        let waited = human::duration(begun.elapsed());
+        let waited = display::duration(begun.elapsed());
         match outcome {
             Ok(()) => {
                 if !self.quiet {

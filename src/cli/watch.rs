@@ -7,8 +7,8 @@ use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
 
+use super::display;
 use super::error::{CliError, Exit};
-use super::human;
 use logbus_cli_common::terminal;
 use logbus_model::TimestampMs;
 
@@ -28,7 +28,7 @@ static FRAME: Mutex<Option<Frame>> = Mutex::new(None);
 
 /// Reads an interval.
 pub fn parse_interval(text: &str) -> Result<Duration, String> {
-    human::parse_duration(text).map(|interval| interval.max(SHORTEST))
+    display::parse_duration(text).map(|interval| interval.max(SHORTEST))
 }
 
 /// Whether the answers are frames.
@@ -94,7 +94,7 @@ pub fn repeat(every: Duration, title: &str, mut run: impl FnMut() -> Result<Exit
 }
 
 fn heading(every: Duration, title: &str) -> String {
-    format!("every {}   {}   {}", human::duration(every), terminal::cell(title), human::time(TimestampMs::now().0))
+    format!("every {}   {}   {}", display::duration(every), terminal::cell(title), display::time(TimestampMs::now().0))
 }
 
 /// The frame over the one before: from the corner, each line cleared behind its text, the rest of the screen cleared.

@@ -5,6 +5,7 @@ mod address;
 mod base64;
 mod error_code;
 pub mod feature_levels;
+pub mod format;
 mod ids;
 mod offset;
 mod plural;

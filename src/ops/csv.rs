@@ -28,59 +28,38 @@ pub fn read(text: &str) -> Result<Vec<Row>> {
         _ => (None, text, 0),
     };
     let separator = named.unwrap_or_else(|| separator(text));
+    let padded = format!("{}\n{END}", without_padding(text, separator));
+    let mut builder = csv::ReaderBuilder::new();
+    let mut reader =
+        builder.has_headers(false).flexible(true).delimiter(separator as u8).from_reader(padded.as_bytes());
     let mut rows = Vec::new();
-    let mut letters = text.chars().peekable();
-    let mut line = 1 + skipped;
-    while letters.peek().is_some() {
-        let mut row = Row { line, fields: Vec::new() };
-        loop {
-            let mut field = String::new();
-            let mut quoted = false;
-            let end = loop {
-                match letters.next() {
-                    Some('"') if !quoted && field.trim().is_empty() => {
-                        quoted = true;
-                        field.clear();
-                        let closed = within_quotes(&mut letters, &mut field, &mut line);
-                        if !closed {
-                            let text = format!("line {}: a quote is opened and not closed", row.line);
-                            return Err(OpsError::Invalid(text));
-                        }
-                    }
-                    Some('\r') => {
-                        letters.next_if_eq(&'\n');
-                        break None;
-                    }
-                    None | Some('\n') => break None,
-                    Some(c) if c == separator => break Some(()),
-                    // Blanks between a closing quote and the separator.
-                    Some(c) if quoted && c.is_whitespace() => {}
-                    Some(c) => field.push(c),
-                }
-            };
-            row.fields.push(field);
-            if end.is_none() {
-                break;
-            }
+    let (mut line, mut counted) = (1 + skipped, 0);
+    for record in reader.records() {
+        let record = record.map_err(|error| OpsError::Invalid(format!("line {line}: {error}")))?;
+        // The reader counts only `\n`, and its position is before any blank lines.
+        let position = record.position().map_or(counted, |position| position.byte() as usize);
+        let start = padded.len() - padded[position..].trim_start_matches(['\r', '\n']).len();
+        line += padded[counted..start].replace("\r\n", "\n").matches(['\r', '\n']).count();
+        counted = start;
+        if start == padded.len() - END.len() {
+            return Ok(rows);
         }
-        line += 1;
-        if row.fields.iter().any(|field| !field.trim().is_empty()) {
-            rows.push(row);
+        if record.iter().any(|field| !field.trim().is_empty()) {
+            rows.push(Row { line, fields: record.iter().map(str::to_owned).collect() });
         }
     }
-    Ok(rows)
+    Err(OpsError::Invalid(format!("line {line}: a quote is opened and not closed")))
 }
 
-/// Takes what stands up to the closing quote; `false` when there is none.
-fn within_quotes(letters: &mut std::iter::Peekable<std::str::Chars<'_>>, field: &mut String, line: &mut usize) -> bool {
-    while let Some(c) = letters.next() {
-        if c == '"' && letters.next_if_eq(&'"').is_none() {
-            return true;
-        }
-        *line += usize::from(c == '\n');
-        field.push(c);
-    }
-    false
+/// A row appended to the input. The reader accepts an unclosed quote, which shows in that this row never arrives.
+const END: &str = "end";
+
+/// Removes blanks between a separator and a quoted field, as in `"a" , "b"`. The reader would keep them as text.
+fn without_padding(text: &str, separator: char) -> Cow<'_, str> {
+    let separator = regex::escape(&separator.to_string());
+    let blanks = format!(r"[\s--[\r\n{separator}]]*");
+    let quoted_field = format!(r#"(^|[\r\n{separator}]){blanks}("(?:[^"]|"")*"){blanks}"#);
+    regex::Regex::new(&quoted_field).map_or(Cow::Borrowed(text), |field| field.replace_all(text, "$1$2"))
 }
 
 /// What parts the fields: a name may have commas, but the last field, a number or a word, has none.
@@ -149,6 +128,9 @@ mod tests {
             assert_eq!(fields(text), expected, "{text:?}");
         }
         assert_eq!(read("sep=;\n\nt;0;5").unwrap()[0].line, 3);
+        for text in ["a,1\r\n\r\n\"b\r\nc\",2\r\nd,3", "a,1\r\r\"b\rc\",2\rd,3\r"] {
+            assert_eq!(read(text).unwrap().iter().map(|row| row.line).collect::<Vec<_>>(), [1, 3, 5], "{text:?}");
+        }
     }
 
     #[test]

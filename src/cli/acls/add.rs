@@ -53,7 +53,7 @@ pub struct Args {
 impl Args {
     pub(super) fn run(self) -> Result<Exit, CliError> {
         let wanted = self.wanted()?;
-        self.output.check(&[(); 0], |_| table(&[]))?;
+        self.output.validate(&[(); 0], |_, _| table(&[]))?;
         let (cluster, side) = self.connect.cluster_or(&self.controllers)?;
         if self.dry_run {
             return self.preview(&cluster, side, &wanted);
@@ -69,7 +69,7 @@ impl Args {
         if self.output.is_table() {
             added.iter().try_for_each(|acl| say(&format!("added {}\n", line(acl))))?;
         } else {
-            self.output.print("added_acls", &added, || names(&added), |_| table(&added))?;
+            self.output.show("added_acls", &added, || names(&added), |_, _| table(&added))?;
         }
         Ok(match added.len() {
             n if n == wanted.len() => Exit::Done,
@@ -82,7 +82,7 @@ impl Args {
         // A cluster without an authorizer takes none.
         let there = block_on(acls::list(cluster, side, &Filter::default()))??;
         if !self.output.is_table() {
-            self.output.print("acls_to_add", wanted, || names(wanted), |_| table(wanted))?;
+            self.output.show("acls_to_add", wanted, || names(wanted), |_, _| table(wanted))?;
             return Ok(Exit::Done);
         }
         for acl in wanted {

@@ -89,7 +89,7 @@ impl Args {
             );
         }
         resource.kind.check(self.operation).map_err(CliError::usage)?;
-        self.output.check(&(), |_| table(&[]))?;
+        self.output.validate(&(), |_, _| table(&[]))?;
         let asked = resource.clone();
         let known = self.connect.run(|cluster| async move {
             rights::about(&cluster, &asked, &[SUPER_USERS, OPEN_WITHOUT_ENTRIES]).await
@@ -97,7 +97,7 @@ impl Args {
         let told = self.explain(&resource, &known)?;
         let entries: Vec<Acl> = told.entry.iter().cloned().collect();
         let names = || vec![yes_or_no(&told).to_owned()];
-        self.output.pages("acl-explanation", &told, names, |_| self.text(&told), |_| table(&entries))?;
+        self.output.show_pages("acl-explanation", &told, names, |_| self.text(&told), |_, _| table(&entries))?;
         if told.allowed {
             return Ok(Exit::Done);
         }

@@ -45,7 +45,7 @@ impl Args {
         found.retain(|acl| self.principals.is_empty() || self.principals.contains(&acl.entry.principal));
         found.sort_rows();
         found.dedup();
-        self.output.print("acls", &found, || names(&found), |_| table(&found))?;
+        self.output.show("acls", &found, || names(&found), |_, _| table(&found))?;
         Ok(Exit::Done)
     }
 }

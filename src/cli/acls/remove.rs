@@ -44,7 +44,7 @@ pub struct Args {
 impl Args {
     pub(super) fn run(self) -> Result<Exit, CliError> {
         let filters = self.filters()?;
-        self.output.check(&[(); 0], |_| table(&[]))?;
+        self.output.validate(&[(); 0], |_, _| table(&[]))?;
         let (cluster, side) = self.connect.cluster_or(&self.controllers)?;
         let (mut found, mut refusals): (Vec<Acl>, usize) = (Vec::new(), 0);
         if self.yes {
@@ -74,7 +74,7 @@ impl Args {
             }
         } else {
             let kind = if self.yes { "removed_acls" } else { "acls_to_remove" };
-            self.output.print(kind, &found, || names(&found), |_| table(&found))?;
+            self.output.show(kind, &found, || names(&found), |_, _| table(&found))?;
         }
         Ok(match refusals {
             0 => Exit::Done,

@@ -4,8 +4,8 @@ use std::time::Duration;
 
 use super::{BrokerPid, with_bar};
 use crate::connect::Connect;
+use crate::display;
 use crate::error::{CliError, Exit};
-use crate::human;
 use crate::output::Output;
 use crate::table::Table;
 use logbus_ops::bench::{self, ConnectionsBench};
@@ -17,7 +17,7 @@ pub struct Args {
     #[arg(value_name = "N", default_value = "1000")]
     connections: usize,
     /// How long to hold them
-    #[arg(long, value_name = "TIME", default_value = "5s", value_parser = human::parse_duration)]
+    #[arg(long, value_name = "TIME", default_value = "5s", value_parser = display::parse_duration)]
     hold: Duration,
     #[command(flatten)]
     broker: BrokerPid,
@@ -35,13 +35,13 @@ impl Args {
         let report = with_bar(&self.connect, total, "connections", |cluster, progress| async move {
             bench::connections(&cluster, &bench, &progress).await
         })?;
-        self.output.print("bench-connections", &report, Vec::new, |_| {
+        self.output.show("bench-connections", &report, Vec::new, |_, style| {
             let mut columns = vec![">CONNECTIONS", ">SECONDS TO OPEN"];
             columns.extend(report.broker.map(|_| super::partitions::GREW).into_iter().flatten());
             let mut table = Table::new(&columns);
-            let head = [human::grouped(report.connections as i64), format!("{:.2}", report.seconds)];
+            let head = [style.grouped(report.connections as i64), format!("{:.2}", report.seconds)];
             let each = report.bytes_per_connection;
-            let grew = report.broker.map(|g| super::partitions::grew(&g, each, report.held_seconds));
+            let grew = report.broker.map(|g| super::partitions::grew(&g, each, report.held_seconds, style));
             table.row(head.into_iter().chain(grew.into_iter().flatten()));
             table
         })?;

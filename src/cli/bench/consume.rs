@@ -2,8 +2,8 @@
 
 use super::{BrokerPid, SPENT, per_second, spent, with_bar};
 use crate::connect::Connect;
+use crate::display;
 use crate::error::{CliError, Exit};
-use crate::human;
 use crate::output::Output;
 use crate::table::Table;
 use logbus_ops::bench::{self, ConsumeBench};
@@ -17,7 +17,7 @@ pub struct Args {
     #[arg(short = 'n', long, value_name = "N")]
     records: Option<u64>,
     /// Bytes of one partition in one answer
-    #[arg(long, value_name = "SIZE", default_value = "1MiB", value_parser = human::parse_size)]
+    #[arg(long, value_name = "SIZE", default_value = "1MiB", value_parser = display::parse_size)]
     partition_bytes: u64,
     /// Connections at most, each with a thread and partitions of its own
     #[arg(long, value_name = "N", default_value = "1")]
@@ -42,18 +42,20 @@ impl Args {
         let report = with_bar(&self.connect, bench.records, "records", |cluster, progress| async move {
             bench::consume(&cluster, &bench, &progress).await
         })?;
-        self.output.print("bench-consume", &report, Vec::new, |_| {
+        self.output.show("bench-consume", &report, Vec::new, |_, style| {
             let mut columns = vec![">RECORDS", ">WIRE", ">SECONDS", ">RECORDS/S", ">WIRE RATE"];
             columns.extend(report.broker.map(|_| SPENT).into_iter().flatten());
             let mut table = Table::new(&columns);
             let head = [
-                human::grouped(report.records as i64),
-                human::size(report.wire_bytes as i64),
+                style.grouped(report.records as i64),
+                style.size(report.wire_bytes as i64),
                 format!("{:.2}", report.seconds),
-                human::grouped(report.records_per_second as i64),
-                per_second(report.bytes_per_second),
+                style.grouped(report.records_per_second as i64),
+                per_second(report.bytes_per_second, style),
             ];
-            table.row(head.into_iter().chain(report.broker.as_ref().map(|b| spent(Some(b))).into_iter().flatten()));
+            table.row(
+                head.into_iter().chain(report.broker.as_ref().map(|b| spent(Some(b), style)).into_iter().flatten()),
+            );
             table
         })?;
         Ok(Exit::Done)

@@ -3,8 +3,8 @@
 use std::path::PathBuf;
 
 use super::{per_second, watched};
+use crate::display;
 use crate::error::{CliError, Exit};
-use crate::human;
 use crate::output::Output;
 use crate::table::Table;
 use logbus_ops::bench::{self, FloorBench};
@@ -13,7 +13,7 @@ use logbus_ops::bench::{self, FloorBench};
 #[derive(Debug, clap::Args)]
 pub struct Args {
     /// Bytes each way
-    #[arg(long, value_name = "SIZE", default_value = "2GiB", value_parser = human::parse_size)]
+    #[arg(long, value_name = "SIZE", default_value = "2GiB", value_parser = display::parse_size)]
     bytes: u64,
     /// Where the file goes: the disk that the broker's log would be on
     #[arg(long, value_name = "DIR", default_value = ".")]
@@ -30,14 +30,14 @@ impl Args {
             CliError::failed(format!("cannot measure in {}: {e}", bench.dir.display()))
                 .with_hint("--dir names a directory with room for --bytes")
         })?;
-        self.output.print("bench-floor", &report, Vec::new, |_| {
+        self.output.show("bench-floor", &report, Vec::new, |_, style| {
             let mut table = Table::new(&["WAY", ">BYTES", ">SECONDS", ">RATE", ">CPU S/GB"]);
             for (way, f) in [("in: receive, CRC-32C, write", report.inward), ("out: sendfile", report.out)] {
                 table.row([
                     way.to_owned(),
-                    human::size(f.bytes as i64),
+                    style.size(f.bytes as i64),
                     format!("{:.2}", f.seconds),
-                    per_second(f.bytes_per_second),
+                    per_second(f.bytes_per_second, style),
                     format!("{:.3}", f.cpu_seconds_per_gb),
                 ]);
             }

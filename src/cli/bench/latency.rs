@@ -4,8 +4,8 @@ use std::time::Duration;
 
 use super::{BrokerPid, LATENCY, latencies, parse_answered_acks, parse_rate, with_bar};
 use crate::connect::Connect;
+use crate::display;
 use crate::error::{CliError, Exit};
-use crate::human;
 use crate::output::Output;
 use crate::table::Table;
 use logbus_ops::bench::{self, LatencyBench};
@@ -22,10 +22,10 @@ pub struct Args {
     #[arg(long, value_name = "N", default_value = "1", value_parser = clap::value_parser!(u64).range(1..=100_000))]
     batch_records: u64,
     /// How long to send
-    #[arg(long, value_name = "TIME", default_value = "10s", value_parser = human::parse_duration)]
+    #[arg(long, value_name = "TIME", default_value = "10s", value_parser = display::parse_duration)]
     duration: Duration,
     /// Bytes of a value
-    #[arg(short, long, value_name = "SIZE", default_value = "100", value_parser = human::parse_size)]
+    #[arg(short, long, value_name = "SIZE", default_value = "100", value_parser = display::parse_size)]
     size: u64,
     /// all or 1
     #[arg(long, value_name = "ACKS", default_value = "all", value_parser = parse_answered_acks)]
@@ -61,10 +61,10 @@ impl Args {
         let report = with_bar(&self.connect, Some(total), "records", |cluster, progress| async move {
             bench::latency(&cluster, &bench, &progress).await
         })?;
-        self.output.print("bench-latency", &report, Vec::new, |_| {
+        self.output.show("bench-latency", &report, Vec::new, |_, style| {
             let mut table = Table::new(&[&["WAY", ">RECORDS"][..], &LATENCY].concat());
             let mut row = |way: &str, records: u64, p| {
-                table.row([way.to_owned(), human::grouped(records as i64)].into_iter().chain(latencies(p)));
+                table.row([way.to_owned(), style.grouped(records as i64)].into_iter().chain(latencies(p)));
             };
             row("acknowledged", report.sent, &report.ack);
             if !self.ack_only {

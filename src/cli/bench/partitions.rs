@@ -4,9 +4,10 @@ use std::time::Duration;
 
 use super::{BrokerPid, with_bar};
 use crate::connect::Connect;
+use crate::display;
 use crate::error::{CliError, Exit};
-use crate::human;
 use crate::output::Output;
+use crate::style::Style;
 use crate::table::Table;
 use logbus_ops::bench::{self, Growth, PartitionsBench};
 
@@ -26,7 +27,7 @@ pub struct Args {
     #[arg(long, value_name = "N", default_value = "1")]
     replication_factor: i16,
     /// How long to watch the idle broker afterwards
-    #[arg(long, value_name = "TIME", default_value = "1s", value_parser = human::parse_duration)]
+    #[arg(long, value_name = "TIME", default_value = "1s", value_parser = display::parse_duration)]
     hold: Duration,
     /// Leave the topics there
     #[arg(long)]
@@ -41,11 +42,11 @@ pub struct Args {
 
 pub(super) const GREW: [&str; 4] = [">RSS BEFORE", ">RSS AFTER", ">BYTES EACH", ">IDLE CPU %"];
 
-pub(super) fn grew(growth: &Growth, each: Option<f64>, held_seconds: f64) -> [String; 4] {
+pub(super) fn grew(growth: &Growth, each: Option<f64>, held_seconds: f64, style: Style) -> [String; 4] {
     [
-        human::size(growth.rss_before_bytes as i64),
-        human::size(growth.rss_after_bytes as i64),
-        each.map_or_else(String::new, |bytes| human::grouped(bytes as i64)),
+        style.size(growth.rss_before_bytes as i64),
+        style.size(growth.rss_after_bytes as i64),
+        each.map_or_else(String::new, |bytes| style.grouped(bytes as i64)),
         if held_seconds > 0.0 { format!("{:.2}", 100.0 * growth.cpu_seconds / held_seconds) } else { String::new() },
     ]
 }
@@ -68,16 +69,16 @@ impl Args {
         .map_err(|e: CliError| {
             if e.has_hint() { e } else { e.with_hint("`logbus brokers list` shows who could hold replicas") }
         })?;
-        self.output.print("bench-partitions", &report, Vec::new, |_| {
+        self.output.show("bench-partitions", &report, Vec::new, |_, style| {
             let mut columns = vec![">PARTITIONS", ">TOPICS", ">SECONDS TO CREATE"];
             columns.extend(report.broker.map(|_| GREW).into_iter().flatten());
             let mut table = Table::new(&columns);
             let head = [
-                human::grouped(report.partitions as i64),
-                human::grouped(report.topics as i64),
+                style.grouped(report.partitions as i64),
+                style.grouped(report.topics as i64),
                 format!("{:.2}", report.seconds),
             ];
-            let grew = report.broker.map(|g| grew(&g, report.bytes_per_partition, report.held_seconds));
+            let grew = report.broker.map(|g| grew(&g, report.bytes_per_partition, report.held_seconds, style));
             table.row(head.into_iter().chain(grew.into_iter().flatten()));
             table
         })?;

@@ -4,8 +4,8 @@ use std::time::Duration;
 
 use super::{BrokerPid, LATENCY, SPENT, latencies, parse_acks, parse_codec, parse_rate, per_second, spent, with_bar};
 use crate::connect::Connect;
+use crate::display;
 use crate::error::{CliError, Exit};
-use crate::human;
 use crate::output::Output;
 use crate::table::Table;
 use logbus_ops::bench::{self, ProduceBench};
@@ -20,10 +20,10 @@ pub struct Args {
     #[arg(short = 'n', long, value_name = "N", default_value = "1000000")]
     records: u64,
     /// Stop after this time, whatever was sent
-    #[arg(long, value_name = "TIME", value_parser = human::parse_duration)]
+    #[arg(long, value_name = "TIME", value_parser = display::parse_duration)]
     duration: Option<Duration>,
     /// Bytes of a value
-    #[arg(short, long, value_name = "SIZE", default_value = "100", value_parser = human::parse_size)]
+    #[arg(short, long, value_name = "SIZE", default_value = "100", value_parser = display::parse_size)]
     size: u64,
     /// Records of a batch, which is a request
     #[arg(long, value_name = "N", default_value = "500")]
@@ -70,18 +70,18 @@ impl Args {
         let report = with_bar(&self.connect, total, "records", |cluster, progress| async move {
             bench::produce(&cluster, &bench, &progress).await
         })?;
-        self.output.print("bench-produce", &report, Vec::new, |_| {
+        self.output.show("bench-produce", &report, Vec::new, |_, style| {
             let mut columns = vec![">RECORDS", ">SECONDS", ">RECORDS/S", ">VALUES"];
             columns.extend(LATENCY);
             columns.extend(report.broker.map(|_| SPENT).into_iter().flatten());
             let mut table = Table::new(&columns);
             let head = [
-                human::grouped(report.records as i64),
+                style.grouped(report.records as i64),
                 format!("{:.2}", report.seconds),
-                human::grouped(report.records_per_second as i64),
-                per_second(report.bytes_per_second),
+                style.grouped(report.records_per_second as i64),
+                per_second(report.bytes_per_second, style),
             ];
-            let broker = report.broker.as_ref().map(|b| spent(Some(b))).into_iter().flatten();
+            let broker = report.broker.as_ref().map(|b| spent(Some(b), style)).into_iter().flatten();
             table.row(head.into_iter().chain(latencies(&report.latency)).chain(broker));
             table
         })?;

@@ -64,7 +64,7 @@ impl Args {
             })
             .collect();
         let names = || rows.iter().filter_map(|r| r.name).map(str::to_owned).collect();
-        self.output.print("api-versions", &rows, names, |_| {
+        self.output.show("api-versions", &rows, names, |_, _| {
             let mut table = Table::new(&[">BROKER", ">KEY", "REQUEST", ">FROM", ">TO", ">USED"]);
             for r in &rows {
                 table.row([

@@ -1,8 +1,8 @@
 //! `logbus brokers can-restart`.
 
 use crate::connect::Connect;
+use crate::display;
 use crate::error::{CliError, Exit};
-use crate::human;
 use crate::output::Listing;
 use crate::table::Table;
 use logbus_model::SuggestedCommand;
@@ -28,7 +28,7 @@ impl Args {
     fn report(self) -> Result<Exit, CliError> {
         let verdict = self.connect.run(|cluster| async move { restart::can_restart(&cluster, self.broker).await })?;
         let names = || vec![yes_or_no(&verdict).to_owned()];
-        self.output.pages("can-restart", &verdict, names, |_| text(&verdict), |_| table(&verdict))?;
+        self.output.show_pages("can-restart", &verdict, names, |_| text(&verdict), |_, _| table(&verdict))?;
         if verdict.can_restart {
             return Ok(Exit::Done);
         }
@@ -89,7 +89,7 @@ fn sentence(reason: &Reason) -> String {
             format!("{topic}-{partition}: it is the only replica, so the partition is unavailable meanwhile")
         }
         Reason::LastInSync { topic, partition, out } => {
-            format!("{topic}-{partition}: it is the last in sync; {} out of sync", human::ids(out))
+            format!("{topic}-{partition}: it is the last in sync; {} out of sync", display::ids(out))
         }
         Reason::UnderMinIsr { topic, partition, left, min_isr, .. } => {
             format!(

@@ -3,9 +3,10 @@
 use serde::Serialize;
 
 use crate::connect::Connect;
+use crate::display;
 use crate::error::{CliError, Exit};
-use crate::human;
 use crate::output::Listing;
+use crate::style::Style;
 use crate::table::Table;
 use logbus_client::Cluster;
 use logbus_ops::brokers::{self, BrokerSummary};
@@ -41,7 +42,13 @@ impl Args {
         let id = self.broker;
         let described = self.connect.run(|cluster| async move { describe(&cluster, id).await })?;
         let names = || vec![id.to_string()];
-        self.output.pages("broker", &described, names, |_| text(&described), |_| directories(&described))?;
+        self.output.show_pages(
+            "broker",
+            &described,
+            names,
+            |_| text(&described),
+            |_, style| directories(&described, style),
+        )?;
         Ok(Exit::Done)
     }
 }
@@ -62,15 +69,15 @@ async fn describe(cluster: &Cluster, id: i32) -> Result<Described, CliError> {
     Ok(Described { broker, log_dirs, out_of_sync_replicas: out })
 }
 
-fn directories(described: &Described) -> Table {
+fn directories(described: &Described, style: Style) -> Table {
     let mut table = Table::new(&["DIR", ">REPLICAS", ">SIZE", ">DISK", ">DISK FREE", "STATE"]);
     for dir in &described.log_dirs {
         table.row([
             dir.path.clone(),
             dir.replicas.len().to_string(),
-            human::size(dir.replicas.iter().map(|r| r.size).sum()),
-            human::or_empty(dir.total_bytes, human::size),
-            human::or_empty(dir.usable_bytes, human::size),
+            style.size(dir.replicas.iter().map(|r| r.size).sum()),
+            display::or_empty(dir.total_bytes, |bytes| style.size(bytes)),
+            display::or_empty(dir.usable_bytes, |bytes| style.size(bytes)),
             if dir.error.is_ok() { "ok".to_owned() } else { dir.error.message().to_owned() },
         ]);
     }
@@ -86,7 +93,7 @@ fn text(described: &Described) -> String {
         b.id, b.host, b.port, b.leaders, b.replicas, b.out_of_sync
     );
     if !described.log_dirs.is_empty() {
-        text.push_str(&format!("\n{}", directories(described).render()));
+        text.push_str(&format!("\n{}", directories(described, Style::Human).render()));
     }
     if !described.out_of_sync_replicas.is_empty() {
         let mut table = Table::new(&["OUT OF SYNC", ">P", ">LEADER", ">BEHIND REC", ">BEHIND BYTES"]);
@@ -94,9 +101,9 @@ fn text(described: &Described) -> String {
             table.row([
                 f.topic.clone(),
                 f.partition.to_string(),
-                human::or_empty(f.leader, |id| id.to_string()),
-                human::or_empty(f.behind_records, |records| records.to_string()),
-                human::or_empty(f.behind_bytes, human::size),
+                display::or_empty(f.leader, |id| id.to_string()),
+                display::or_empty(f.behind_records, |records| records.to_string()),
+                display::or_empty(f.behind_bytes, display::size),
             ]);
         }
         text.push_str(&format!("\n{}", table.render()));

@@ -7,7 +7,7 @@ use crate::output::{Output, say};
 use crate::partitions::carry_out::{self, Carrying};
 use logbus_ops::OpsError;
 use logbus_ops::reassign::leaders::even_leaders;
-use logbus_ops::reassign::{Layout, Plan, apply, balance, gather, plan};
+use logbus_ops::reassign::{Layout, Plan, apply, balance, gather};
 use logbus_ops::workflows::drain;
 
 /// Take every replica off a broker, so that it can be stopped for good

@@ -1,10 +1,11 @@
 //! `logbus brokers list`.
 
 use crate::connect::Connect;
+use crate::display;
 use crate::error::{CliError, Exit};
-use crate::human;
 use crate::output::Listing;
 use crate::partial_answer::PartialAnswer;
+use crate::style::Style;
 use crate::table::Table;
 use logbus_model::address;
 use logbus_ops::brokers::{self, BrokerSummary, ClusterSummary};
@@ -27,7 +28,7 @@ impl Args {
         let operation = |cluster| async move { brokers::list(&cluster).await };
         let (cluster, evidence) = self.connect.run_proven("asking every broker", operation)?;
         let names = || cluster.brokers.iter().map(|b| b.id.to_string()).collect();
-        self.output.print("brokers", &cluster, names, |wide| table(&cluster, evidence.is_led(), wide))?;
+        self.output.show("brokers", &cluster, names, |wide, style| table(&cluster, evidence.is_led(), wide, style))?;
         Ok(PartialAnswer::of(&evidence).end(true))
     }
 }
@@ -43,7 +44,7 @@ fn state(broker: &BrokerSummary, is_led: bool) -> String {
     }
 }
 
-fn table(cluster: &ClusterSummary, is_led: bool, wide: bool) -> Table {
+fn table(cluster: &ClusterSummary, is_led: bool, wide: bool, style: Style) -> Table {
     let mut columns = vec![">ID", "ADDRESS", "RACK", ">LEADERS", ">REPLICAS", ">SIZE", ">DISK FREE", "STATE"];
     if wide {
         columns.push("LOG DIRS");
@@ -57,8 +58,8 @@ fn table(cluster: &ClusterSummary, is_led: bool, wide: bool) -> Table {
             b.rack.clone().unwrap_or_default(),
             b.leaders.to_string(),
             b.replicas.to_string(),
-            human::or_empty(b.bytes, human::size),
-            human::or_empty(free.filter(|_| !b.log_dirs.is_empty()), human::size),
+            display::or_empty(b.bytes, |bytes| style.size(bytes)),
+            display::or_empty(free.filter(|_| !b.log_dirs.is_empty()), |bytes| style.size(bytes)),
             state(b, is_led),
         ];
         if wide {

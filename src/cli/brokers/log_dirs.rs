@@ -3,9 +3,10 @@
 use serde::Serialize;
 
 use crate::connect::Connect;
+use crate::display;
 use crate::error::{CliError, Exit};
-use crate::human;
 use crate::output::Listing;
+use crate::style::Style;
 use crate::table::Table;
 use logbus_client::Topics;
 use logbus_model::ErrorCode;
@@ -62,7 +63,7 @@ impl Args {
             }
         }
         let names = || rows.iter().map(|row| format!("{}:{}", row.broker, row.dir.path)).collect();
-        self.output.print("log-dirs", &rows, names, |_| table(&rows))?;
+        self.output.show("log-dirs", &rows, names, |_, style| table(&rows, style))?;
         Ok(match failed {
             0 => Exit::Done,
             n if n == asked => Exit::Failed,
@@ -83,7 +84,7 @@ fn state(dir: &LogDirDescription) -> String {
     }
 }
 
-fn table(rows: &[Row]) -> Table {
+fn table(rows: &[Row], style: Style) -> Table {
     let columns = [">BROKER", "DIR", ">REPLICAS", ">SIZE", ">DISK", ">DISK FREE", ">MOST BEHIND", "STATE"];
     let mut table = Table::new(&columns);
     for Row { broker, dir } in rows {
@@ -92,10 +93,10 @@ fn table(rows: &[Row]) -> Table {
             broker.to_string(),
             dir.path.clone(),
             dir.replicas.iter().filter(|r| !r.is_future).count().to_string(),
-            human::size(dir.replicas.iter().map(|r| r.size).sum()),
-            human::or_empty(dir.total_bytes, human::size),
-            human::or_empty(dir.usable_bytes, human::size),
-            human::or_empty(behind, |records| records.to_string()),
+            style.size(dir.replicas.iter().map(|r| r.size).sum()),
+            display::or_empty(dir.total_bytes, |bytes| style.size(bytes)),
+            display::or_empty(dir.usable_bytes, |bytes| style.size(bytes)),
+            display::or_empty(behind, |records| records.to_string()),
             state(dir),
         ]);
     }

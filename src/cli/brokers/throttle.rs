@@ -2,10 +2,11 @@
 
 use crate::actions::Actions;
 use crate::connect::Connect;
+use crate::display;
 use crate::error::{CliError, Exit};
-use crate::human;
 use crate::output::{Output, say};
 use crate::partitions::carry_out::rate;
+use crate::style::Style;
 use crate::table::Table;
 use logbus_ops::reassign::throttle::{self, Limits, Silent};
 
@@ -45,7 +46,7 @@ impl Args {
                 .connect
                 .run(|cluster| async move { throttle::hold(&cluster, &brokers, &topics, rate, dry_run).await })?;
             let ids: Vec<i32> = scope.brokers.keys().copied().collect();
-            let (ids, topics) = (human::ids(&ids), scope.whole_topics.len());
+            let (ids, topics) = (display::ids(&ids), scope.whole_topics.len());
             let verb = if dry_run { "would be" } else { "is" };
             let sentence = format!("replication of {topics} topics {verb} held to {rate} B/s on brokers {ids}");
             tell(&mut actions, &scope);
@@ -76,7 +77,7 @@ impl Args {
         if limits == Limits::default() && self.output.is_table() {
             say("No rate is set.\n")?;
         } else {
-            self.output.print("throttles", &limits, || names(&limits), |_| table(&limits))?;
+            self.output.show("throttles", &limits, || names(&limits), |_, style| table(&limits, style))?;
         }
         untold(&silent, "does not say whether it has a rate", "").for_each(|(_, error)| error.print());
         Ok(if silent.is_empty() { Exit::Done } else { Exit::Partly })
@@ -88,7 +89,7 @@ pub fn released(scope: &Limits, dry_run: bool) -> String {
     let ids: Vec<i32> = scope.brokers.keys().copied().collect();
     let topics = scope.whole_topics.len() + scope.moved_topics.len();
     let verb = if dry_run { "would take" } else { "took" };
-    format!("{verb} the rates off {topics} topics and brokers {}", human::ids(&ids))
+    format!("{verb} the rates off {topics} topics and brokers {}", display::ids(&ids))
 }
 
 fn tell(actions: &mut Actions<'_>, scope: &Limits) {
@@ -109,10 +110,10 @@ fn names(limits: &Limits) -> Vec<String> {
     limits.brokers.keys().map(i32::to_string).collect()
 }
 
-fn table(limits: &Limits) -> Table {
+fn table(limits: &Limits, style: Style) -> Table {
     let mut table = Table::new(&["LIMITED", ">RATE B/S", "REPLICAS"]);
     for (id, rate) in &limits.brokers {
-        table.row([format!("broker {id}"), human::grouped(i64::try_from(*rate).unwrap_or(i64::MAX)), String::new()]);
+        table.row([format!("broker {id}"), style.grouped(i64::try_from(*rate).unwrap_or(i64::MAX)), String::new()]);
     }
     for topic in &limits.whole_topics {
         table.row([format!("topic {topic}"), String::new(), "all".to_owned()]);

@@ -45,7 +45,7 @@ impl DescribeArgs {
         let found = ask(&self.connect)?;
         let names = || vec![found.cluster_id.clone()];
         let page = |_| format!("cluster {}\n\n{}", found.cluster_id, table(&found).render());
-        self.output.pages("cluster", &found, names, page, |_| table(&found))?;
+        self.output.show_pages("cluster", &found, names, page, |_, _| table(&found))?;
         Ok(Exit::Done)
     }
 }
@@ -58,11 +58,11 @@ impl IdArgs {
             return Ok(Exit::Done);
         }
         let id = Id { cluster_id };
-        self.output.print(
+        self.output.show(
             "cluster",
             &id,
             || vec![id.cluster_id.clone()],
-            |_| {
+            |_, _| {
                 let mut table = Table::new(&["CLUSTER"]);
                 table.row([id.cluster_id.clone()]);
                 table

@@ -5,9 +5,10 @@ use std::path::PathBuf;
 
 use serde::Serialize;
 
+use crate::display;
 use crate::error::{CliError, Exit};
-use crate::human;
 use crate::output::Output;
+use crate::style::Style;
 use crate::table::Table;
 use logbus_model::TimestampMs;
 use logbus_offline::history::{Broker, Change, History, HistoryError, Partition, Subject, Wanted, read};
@@ -70,7 +71,7 @@ impl Args {
     pub(super) fn run(self) -> Result<Exit, CliError> {
         let now = TimestampMs::now().0;
         let time = |text: &Option<String>| {
-            text.as_deref().map(|text| human::parse_time(text, now)).transpose().map_err(CliError::usage)
+            text.as_deref().map(|text| display::parse_time(text, now)).transpose().map_err(CliError::usage)
         };
         let (at, from_ms, to_ms) = (time(&self.at)?, time(&self.from)?, time(&self.to)?);
         let mut history = read(&self.metadata_dir).map_err(|error| {
@@ -95,7 +96,7 @@ impl Args {
         }
         if let Some(at) = at {
             if history.begins_ms.is_none_or(|begins| at < begins) {
-                let then = human::time(at);
+                let then = display::time(at);
                 return Err(CliError::failed(format!("the metadata log does not reach back to {then}"))
                     .with_hint(reach(&history)));
             }
@@ -108,7 +109,7 @@ impl Args {
         let wanted = Wanted { topic: self.topic.clone(), partition: self.partition, from_ms, to_ms };
         let rows: Vec<&Change> = history.changes.iter().filter(|change| wanted.takes(change)).collect();
         let names = || rows.iter().map(|change| subject(&change.subject)).collect();
-        self.output.print("cluster-history", &rows, names, |wide| changes(&rows, wide))?;
+        self.output.show("cluster-history", &rows, names, |wide, style| changes(&rows, wide, style))?;
         if rows.is_empty() && self.output.is_table() {
             note!("nothing changed in that time; {}", reach(&history));
         }
@@ -141,7 +142,7 @@ impl Args {
             }
         }
         if !exists && partitions.is_empty() {
-            let then = human::time(at);
+            let then = display::time(at);
             return Err(CliError::failed(format!("there was no topic {topic} at {then}")).with_hint(reach(history)));
         }
         let wanted = |partition: i32| self.partition.is_none_or(|wanted| wanted == partition);
@@ -155,7 +156,7 @@ impl Args {
         });
         let then = TopicThen { time_ms: at, topic, configs, partitions: rows.collect() };
         let names = || then.partitions.iter().map(|p| format!("{}-{}", then.topic, p.partition)).collect();
-        self.output.print("topic-at", &then, names, |_| partitions_table(&then.partitions))?;
+        self.output.show("topic-at", &then, names, |_, style| partitions_table(&then.partitions, style))?;
         if self.output.is_table() && !then.configs.is_empty() {
             let settings: Vec<String> = then.configs.iter().map(|(key, value)| format!("{key}={value}")).collect();
             note!("settings of its own then: {}", settings.join(", "));
@@ -177,7 +178,7 @@ impl Args {
         }
         let rows: Vec<BrokerThen> = brokers.into_values().collect();
         let names = || rows.iter().map(|row| row.broker.to_string()).collect();
-        self.output.print("brokers-at", &rows, names, |_| brokers_table(&rows))?;
+        self.output.show("brokers-at", &rows, names, |_, style| brokers_table(&rows, style))?;
         Ok(Exit::Done)
     }
 }
@@ -193,8 +194,8 @@ fn reach(history: &History) -> String {
             format!(
                 "it tells from {what}{}{} to {}",
                 if what.is_empty() { "" } else { " " },
-                human::time(begins),
-                human::time(ends)
+                display::time(begins),
+                display::time(ends)
             )
         }
         _ => "there are no records in it".to_owned(),
@@ -209,7 +210,7 @@ fn subject(subject: &Subject) -> String {
     }
 }
 
-fn changes(rows: &[&Change], wide: bool) -> Table {
+fn changes(rows: &[&Change], wide: bool, style: Style) -> Table {
     let mut columns = vec!["TIME", ">OFFSET", "OF", ">LEADER", ">EPOCH", "ISR", "WHAT", "WHY"];
     if wide {
         columns.extend(["REPLICAS", ">CONTROLLER EPOCH"]);
@@ -218,17 +219,17 @@ fn changes(rows: &[&Change], wide: bool) -> Table {
     for change in rows {
         let state = change.partition_state.as_ref();
         let mut row = vec![
-            human::time_millis(change.time_ms),
-            human::grouped(change.offset),
+            style.time_millis(change.time_ms),
+            style.grouped(change.offset),
             subject(&change.subject),
             leader(state),
-            human::or_empty(state, |p| p.leader_epoch.to_string()),
-            human::or_empty(state, |p| human::ids(&p.isr)),
+            display::or_empty(state, |p| p.leader_epoch.to_string()),
+            display::or_empty(state, |p| display::ids(&p.isr)),
             change.what.clone(),
             change.why.clone(),
         ];
         if wide {
-            row.push(human::or_empty(state, |p| human::ids(&p.replicas)));
+            row.push(display::or_empty(state, |p| display::ids(&p.replicas)));
             row.push(change.controller_epoch.to_string());
         }
         table.row(row);
@@ -237,10 +238,10 @@ fn changes(rows: &[&Change], wide: bool) -> Table {
 }
 
 fn leader(state: Option<&Partition>) -> String {
-    human::or_empty(state, |p| p.leader.map_or_else(|| "none".to_owned(), |id| id.to_string()))
+    display::or_empty(state, |p| p.leader.map_or_else(|| "none".to_owned(), |id| id.to_string()))
 }
 
-fn partitions_table(rows: &[PartitionThen]) -> Table {
+fn partitions_table(rows: &[PartitionThen], style: Style) -> Table {
     let mut table =
         Table::new(&[">P", ">LEADER", ">EPOCH", "ISR", "REPLICAS", "ADDING", "REMOVING", "SINCE", "BY", "WHY"]);
     for row in rows {
@@ -248,11 +249,11 @@ fn partitions_table(rows: &[PartitionThen]) -> Table {
             row.partition.to_string(),
             leader(Some(&row.state)),
             row.state.leader_epoch.to_string(),
-            human::ids(&row.state.isr),
-            human::ids(&row.state.replicas),
-            human::ids(&row.state.adding),
-            human::ids(&row.state.removing),
-            human::time_millis(row.since_ms),
+            display::ids(&row.state.isr),
+            display::ids(&row.state.replicas),
+            display::ids(&row.state.adding),
+            display::ids(&row.state.removing),
+            style.time_millis(row.since_ms),
             row.what.clone(),
             row.why.clone(),
         ]);
@@ -260,7 +261,7 @@ fn partitions_table(rows: &[PartitionThen]) -> Table {
     table
 }
 
-fn brokers_table(rows: &[BrokerThen]) -> Table {
+fn brokers_table(rows: &[BrokerThen], style: Style) -> Table {
     let mut table = Table::new(&[">BROKER", "STATE", "SINCE", "BY", "WHY"]);
     for row in rows {
         let state = match (row.state.fenced, row.state.in_controlled_shutdown) {
@@ -271,7 +272,7 @@ fn brokers_table(rows: &[BrokerThen]) -> Table {
         table.row([
             row.broker.to_string(),
             state.to_owned(),
-            human::time_millis(row.since_ms),
+            style.time_millis(row.since_ms),
             row.what.clone(),
             row.why.clone(),
         ]);

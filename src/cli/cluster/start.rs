@@ -4,8 +4,8 @@ use std::time::{Duration, Instant};
 
 use super::status::table;
 use super::{Home, status::look};
+use crate::display;
 use crate::error::{CliError, Exit};
-use crate::human;
 use crate::output::Output;
 use logbus_broker::format::bootstrap_values;
 use logbus_machine::local_cluster::{
@@ -47,7 +47,7 @@ pub struct Args {
     #[arg(long = "override", value_name = "KEY=VALUE")]
     overrides: Vec<String>,
     /// Longest time until all nodes are ready
-    #[arg(long, value_name = "TIME", default_value = "60s", value_parser = human::parse_duration)]
+    #[arg(long, value_name = "TIME", default_value = "60s", value_parser = display::parse_duration)]
     timeout: Duration,
     #[command(flatten)]
     output: Output,
@@ -105,7 +105,7 @@ impl Args {
             found = look(all)?;
         }
         let servers: Vec<String> = found.iter().filter_map(|node| node.kafka.clone()).collect();
-        self.output.print("local-cluster", &found, || servers.clone(), |wide| table(&found, wide))?;
+        self.output.show("local-cluster", &found, || servers.clone(), |wide, style| table(&found, wide, style))?;
         if self.output.is_table() {
             let option = self.home.option();
             note!("\nexport LOGBUS_BOOTSTRAP_SERVER={}", servers.join(","));

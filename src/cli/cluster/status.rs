@@ -4,9 +4,10 @@ use std::time::Duration;
 
 use super::Home;
 use crate::connect::block_on;
+use crate::display;
 use crate::error::{CliError, Exit};
-use crate::human;
 use crate::output::Listing;
+use crate::style::Style;
 use crate::table::Table;
 use logbus_machine::local_cluster::{Node, NodeState, NodeStatus, QuorumRole, status};
 
@@ -23,7 +24,7 @@ impl Args {
     pub(super) fn run(self) -> Result<Exit, CliError> {
         let found = look(&self.home.nodes(&[])?)?;
         let names = || found.iter().filter_map(|node| node.kafka.clone()).collect();
-        self.output.print("local-cluster", &found, names, |wide| table(&found, wide))?;
+        self.output.show("local-cluster", &found, names, |wide, style| table(&found, wide, style))?;
         Ok(Exit::Done)
     }
 }
@@ -51,7 +52,7 @@ const fn role(role: QuorumRole) -> &'static str {
     }
 }
 
-pub(super) fn table(found: &[NodeStatus], wide: bool) -> Table {
+pub(super) fn table(found: &[NodeStatus], wide: bool, style: Style) -> Table {
     let mut columns = vec![">NODE", "STATE", "QUORUM", ">LEADERS", "KAFKA", "ADMIN", ">PID", ">UP"];
     if wide {
         columns.extend(["CONTROLLER", "DIR"]);
@@ -62,11 +63,11 @@ pub(super) fn table(found: &[NodeStatus], wide: bool) -> Table {
             node.id.to_string(),
             state(node.state).to_owned(),
             node.quorum.map(role).unwrap_or_default().to_owned(),
-            human::or_empty(node.leaders, |n| n.to_string()),
+            display::or_empty(node.leaders, |n| n.to_string()),
             node.kafka.clone().unwrap_or_default(),
             node.admin.clone().unwrap_or_default(),
-            human::or_empty(node.pid, |pid| pid.to_string()),
-            human::or_empty(node.up_seconds, |s| human::duration(Duration::from_secs(s))),
+            display::or_empty(node.pid, |pid| pid.to_string()),
+            display::or_empty(node.up_seconds, |s| style.duration(Duration::from_secs(s))),
         ];
         if wide {
             row.push(node.controller.clone().unwrap_or_default());

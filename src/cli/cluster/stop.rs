@@ -3,8 +3,8 @@
 use std::time::{Duration, Instant};
 
 use super::{Home, sum_up};
+use crate::display;
 use crate::error::{CliError, Exit};
-use crate::human;
 use logbus_machine::local_cluster::{LocalError, Node, Process, Signal, lock, process_of, send, wait_for_end};
 
 /// A killed process is gone as soon as the kernel comes to it.
@@ -19,7 +19,7 @@ pub struct StopArgs {
     #[command(flatten)]
     home: Home,
     /// Longest time until they have stopped
-    #[arg(long, value_name = "TIME", default_value = "60s", value_parser = human::parse_duration)]
+    #[arg(long, value_name = "TIME", default_value = "60s", value_parser = display::parse_duration)]
     timeout: Duration,
 }
 

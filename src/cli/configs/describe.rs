@@ -48,7 +48,7 @@ impl Args {
             note!("nothing is set there; --all shows the defaults");
             return Ok(Exit::Done);
         }
-        self.output.print("configs", &entries, names, |wide| table(&entries, wide))?;
+        self.output.show("configs", &entries, names, |wide, _| table(&entries, wide))?;
         Ok(Exit::Done)
     }
 }

@@ -2,7 +2,7 @@
 
 use crate::error::CliError;
 use crate::output::{Output, say};
-use crate::{confirm, human};
+use crate::{confirm, display};
 use logbus_model::SortRows as _;
 use logbus_ops::configs::impact::{Cause, Effective, Impact, MinIsrExcess, RecordsAtRisk, ValueChange};
 use logbus_ops::configs::{ResourceType, Source};
@@ -23,8 +23,8 @@ pub fn value_line(change: &ValueChange) -> String {
 fn value_text(change: &ValueChange, value: &Effective) -> String {
     let readable = match value.value.trim().parse::<i64>() {
         Ok(-1) if change.name.contains("retention.") => Some("unlimited".to_owned()),
-        Ok(ms @ 1000..) if change.name.ends_with(".ms") => Some(human::millis(ms)),
-        Ok(bytes @ 1024..) if change.name.ends_with(".bytes") => Some(human::size(bytes)),
+        Ok(ms @ 1000..) if change.name.ends_with(".ms") => Some(display::millis(ms)),
+        Ok(bytes @ 1024..) if change.name.ends_with(".bytes") => Some(display::size(bytes)),
         _ => None,
     };
     let notes: Vec<String> = readable.into_iter().chain(inherited_from(change, value).map(str::to_owned)).collect();
@@ -45,13 +45,13 @@ pub fn inherited_from(change: &ValueChange, value: &Effective) -> Option<&'stati
 }
 
 fn risk_lines(risk: &RecordsAtRisk) -> Vec<String> {
-    let (records, total) = (human::grouped(risk.records), human::grouped(risk.total_records));
+    let (records, total) = (display::grouped(risk.records), display::grouped(risk.total_records));
     let why = match risk.cause {
-        Cause::RetentionMs(ms) => format!("older than {}", human::millis(ms)),
-        Cause::RetentionBytes(bytes) => format!("beyond {} per partition", human::size(bytes)),
+        Cause::RetentionMs(ms) => format!("older than {}", display::millis(ms)),
+        Cause::RetentionBytes(bytes) => format!("beyond {} per partition", display::size(bytes)),
         Cause::Compaction => "all but the latest of each key".to_owned(),
-        Cause::MinCompactionLagMs(ms) => format!("superseded and older than {}", human::millis(ms)),
-        Cause::DeleteRetentionMs(ms) => format!("tombstones older than {}", human::millis(ms)),
+        Cause::MinCompactionLagMs(ms) => format!("superseded and older than {}", display::millis(ms)),
+        Cause::DeleteRetentionMs(ms) => format!("tombstones older than {}", display::millis(ms)),
         _ => "no longer retained".to_owned(),
     };
     let bound = if matches!(risk.cause, Cause::RetentionBytes(_)) { "about" } else { "up to" };

@@ -2,7 +2,7 @@
 
 use std::io::{self, Write};
 
-use crate::human;
+use crate::display;
 use logbus_cli_common::record_json::document;
 use logbus_wire::batch::Record;
 
@@ -132,7 +132,7 @@ fn write_field(field: Field, topic: &str, partition: i32, record: &Record<'_>, o
         Field::Topic => out.write_all(topic.as_bytes()),
         Field::Partition => write!(out, "{partition}"),
         Field::Offset => write!(out, "{}", record.offset),
-        Field::Time => out.write_all(human::rfc3339(record.timestamp.0).as_bytes()),
+        Field::Time => out.write_all(display::rfc3339(record.timestamp.0).as_bytes()),
         Field::Timestamp => write!(out, "{}", record.timestamp),
         Field::Key => out.write_all(record.key.unwrap_or_default()),
         Field::Value => out.write_all(record.value.unwrap_or_default()),
@@ -152,6 +152,8 @@ fn write_field(field: Field, topic: &str, partition: i32, record: &Record<'_>, o
 
 #[cfg(test)]
 mod tests {
+    use serde_json::{Value, json};
+
     use super::*;
     use logbus_model::{Offset, TimestampMs};
     use logbus_wire::batch::Headers;

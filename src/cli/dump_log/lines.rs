@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 
 use super::ShowError;
 use super::progress::InFile;
-use crate::human;
+use crate::display;
 use crate::output::{Format, Output};
 use crate::table::Table;
 use crate::yaml;
@@ -90,7 +90,7 @@ pub(super) fn log(
             if for_batches {
                 return put(output, &json, out);
             }
-            human::exactly(|| rows.row(cells(&partition, &batch, &record, &json)));
+            rows.row(cells(&partition, &batch, &record, &json));
             Ok(())
         })?;
         if !rows.is_empty() {
@@ -124,7 +124,7 @@ fn cells(partition: &str, batch: &Batch<'_>, record: &RecordView<'_>, json: &Val
     [
         partition.to_owned(),
         record.offset.0.to_string(),
-        human::or_empty(Some(record.timestamp.0).filter(|&ms| ms >= 0), human::rfc3339),
+        display::or_empty(Some(record.timestamp.0).filter(|&ms| ms >= 0), display::rfc3339),
         known(producer),
         known(epoch),
         known(i64::from(record.sequence.0)),

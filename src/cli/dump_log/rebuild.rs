@@ -5,8 +5,8 @@ use std::path::PathBuf;
 
 use super::ShowError;
 use super::progress::Progress;
-use crate::human;
 use crate::output::Output;
+use crate::style::Style;
 use crate::table::Table;
 use logbus_cli_common::dump_json::partition_of;
 use logbus_offline::dump::{cores, in_order, segments};
@@ -43,7 +43,7 @@ pub(super) fn run(
         },
     );
     let names = || rows.iter().filter(|row| row.state != "ok").map(|row| row.file.display().to_string()).collect();
-    let text = output.text("indexes", &rows, names, |_| table(&rows))?;
+    let text = output.render("indexes", &rows, names, |_, style| table(&rows, style))?;
     out.write_all(text.as_bytes())?;
     out.flush()?;
     let bad = rows.iter().filter(|row| row.state != "ok").count();
@@ -60,16 +60,16 @@ pub(super) fn run(
     }
 }
 
-fn table(rows: &[Index]) -> Table {
+fn table(rows: &[Index], style: Style) -> Table {
     let mut table = Table::new(&["PARTITION", "SEGMENT", "INDEX", ">FOUND", ">ENTRIES", "STATE", "DONE"]);
     for row in rows {
-        let grouped = |n: usize| human::grouped(i64::try_from(n).unwrap_or(i64::MAX));
+        let grouped = |n: usize| style.grouped(i64::try_from(n).unwrap_or(i64::MAX));
         let mut state = row.state.to_owned();
         if let Some(reason) = &row.reason {
             state.push_str(&format!(": {reason}"));
         }
         if let Some(at) = row.torn_at {
-            state.push_str(&format!(" (the log is torn at position {})", human::grouped(super::segments::signed(at))));
+            state.push_str(&format!(" (the log is torn at position {})", style.grouped(super::segments::signed(at))));
         }
         let done = if row.rebuilt { "rebuilt" } else { "" };
         table.row([

@@ -7,8 +7,9 @@ use serde::Serialize;
 
 use super::ShowError;
 use super::progress::Progress;
-use crate::human;
+use crate::display;
 use crate::output::Output;
+use crate::style::Style;
 use crate::table::Table;
 use logbus_cli_common::dump_json::partition_of;
 use logbus_model::SuggestedCommand;
@@ -59,7 +60,7 @@ pub(super) fn table(
     }
     let is_several = partitions.len() > 1;
     let names = || rows.iter().map(|row| row.file.display().to_string()).collect();
-    let text = output.text("segments", &rows, names, |wide| shown(&rows, is_several || wide))?;
+    let text = output.render("segments", &rows, names, |wide, style| shown(&rows, is_several || wide, style))?;
     out.write_all(text.as_bytes())?;
     if let Some(broken) = rows.iter().find(|row| row.summary.fault.is_some()).filter(|_| output.is_table()) {
         out.flush()?;
@@ -71,7 +72,7 @@ pub(super) fn table(
     Ok(())
 }
 
-fn shown(rows: &[Row], with_partition: bool) -> Table {
+fn shown(rows: &[Row], with_partition: bool, style: Style) -> Table {
     let mut columns = vec!["SEGMENT", ">RECORDS", ">BATCHES", ">SIZE", "FIRST", "LAST", "CODEC", "STATE"];
     if with_partition {
         columns.insert(0, "PARTITION");
@@ -79,24 +80,24 @@ fn shown(rows: &[Row], with_partition: bool) -> Table {
     let mut table = Table::new(&columns);
     for row in rows {
         let partition = with_partition.then(|| row.partition.clone());
-        table.row(partition.into_iter().chain(cells(&row.summary)));
+        table.row(partition.into_iter().chain(cells(&row.summary, style)));
     }
     table
 }
 
-fn cells(summary: &SegmentSummary) -> [String; 8] {
-    let time = |at: Option<i64>| human::or_empty(at, human::time);
-    let grouped = |number: u64| human::grouped(signed(number));
+fn cells(summary: &SegmentSummary, style: Style) -> [String; 8] {
+    let time = |at: Option<i64>| display::or_empty(at, |ms| style.time(ms));
+    let grouped = |number: u64| style.grouped(signed(number));
     let codecs: Vec<&str> = summary.codecs.iter().copied().collect();
     [
         format!("{:020}", summary.base_offset),
         grouped(summary.records),
         grouped(summary.batches),
-        human::size(signed(summary.bytes)),
+        style.size(signed(summary.bytes)),
         time(summary.first_timestamp),
         time(summary.last_timestamp),
         codecs.join(","),
-        state(summary),
+        state(summary, style),
     ]
 }
 
@@ -104,8 +105,8 @@ pub(super) fn signed(number: u64) -> i64 {
     i64::try_from(number).unwrap_or(i64::MAX)
 }
 
-fn state(summary: &SegmentSummary) -> String {
-    let grouped = |number: &u64| human::grouped(signed(*number));
+fn state(summary: &SegmentSummary, style: Style) -> String {
+    let grouped = |number: &u64| style.grouped(signed(*number));
     match (&summary.fault, summary.last_offset) {
         (None, _) => "ok".to_owned(),
         (Some(Fault::TornTail { bytes }), Some(last)) => {

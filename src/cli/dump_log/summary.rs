@@ -9,8 +9,9 @@ use serde::Serialize;
 use super::ShowError;
 use super::progress::Progress;
 use super::segments::signed;
-use crate::human;
+use crate::display;
 use crate::output::Output;
+use crate::style::Style;
 use crate::table::Table;
 use logbus_cli_common::dump_json::partition_of;
 use logbus_model::SortRows as _;
@@ -73,14 +74,15 @@ pub(super) fn print(
         Summary::Producers => {
             let rows = rows(read, Activity::producers, |p| (p.open_since.is_none(), 0));
             let names = || rows.iter().map(|row| row.row.producer_id.to_string()).collect();
-            output.text("producers", &rows, names, |wide| producers(&rows, several || wide, wide))?
+            output.render("producers", &rows, names, |wide, style| producers(&rows, several || wide, wide, style))?
         }
         Summary::Transactions => {
             let rows = rows(read, Activity::transactions, |t| (t.state != TransactionEnd::Open, 0));
             let name =
                 |t: &TransactionActivity| format!("{}@{}", t.producer_id, t.first_offset.unwrap_or(t.last_offset));
             let names = || rows.iter().map(|row| name(&row.row)).collect();
-            output.text("transactions", &rows, names, |wide| transactions(&rows, several || wide, wide))?
+            output
+                .render("transactions", &rows, names, |wide, style| transactions(&rows, several || wide, wide, style))?
         }
     };
     Ok(out.write_all(text.as_bytes())?)
@@ -111,11 +113,11 @@ fn table_of<T>(columns: &[&str], rows: &[In<T>], with_partition: bool, cells: im
     table
 }
 
-fn time(ms: i64) -> String {
-    human::or_empty((ms >= 0).then_some(ms), human::time)
+fn time(ms: i64, style: Style) -> String {
+    display::or_empty((ms >= 0).then_some(ms), |ms| style.time(ms))
 }
 
-fn producers(rows: &[In<ProducerActivity>], with_partition: bool, wide: bool) -> Table {
+fn producers(rows: &[In<ProducerActivity>], with_partition: bool, wide: bool, style: Style) -> Table {
     let mut columns = vec![
         ">PRODUCER",
         ">EPOCH",
@@ -129,26 +131,26 @@ fn producers(rows: &[In<ProducerActivity>], with_partition: bool, wide: bool) ->
     ];
     columns.extend(wide.then_some([">LAST SEQ", "LAST RECORD"]).into_iter().flatten());
     table_of(&columns, rows, with_partition, |p| {
-        let known = |id: i64| human::or_empty((id >= 0).then_some(id), |id| id.to_string());
+        let known = |id: i64| display::or_empty((id >= 0).then_some(id), |id| id.to_string());
         let mut cells = vec![
             known(p.producer_id),
             known(i64::from(p.epoch)),
-            human::grouped(p.first_offset),
-            human::grouped(p.last_offset),
-            human::grouped(signed(p.records)),
-            human::grouped(signed(p.batches)),
-            human::grouped(signed(p.committed)),
-            human::grouped(signed(p.aborted)),
-            human::or_empty(p.open_since, human::grouped),
+            style.grouped(p.first_offset),
+            style.grouped(p.last_offset),
+            style.grouped(signed(p.records)),
+            style.grouped(signed(p.batches)),
+            style.grouped(signed(p.committed)),
+            style.grouped(signed(p.aborted)),
+            display::or_empty(p.open_since, |n| style.grouped(n)),
         ];
         if wide {
-            cells.extend([known(i64::from(p.last_sequence)), time(p.last_timestamp)]);
+            cells.extend([known(i64::from(p.last_sequence)), time(p.last_timestamp, style)]);
         }
         cells
     })
 }
 
-fn transactions(rows: &[In<TransactionActivity>], with_partition: bool, wide: bool) -> Table {
+fn transactions(rows: &[In<TransactionActivity>], with_partition: bool, wide: bool, style: Style) -> Table {
     let mut columns = vec![
         "STATE",
         ">PRODUCER",
@@ -166,15 +168,15 @@ fn transactions(rows: &[In<TransactionActivity>], with_partition: bool, wide: bo
             t.state.name().to_owned(),
             t.producer_id.to_string(),
             t.epoch.to_string(),
-            human::or_empty(t.first_offset, human::grouped),
-            human::grouped(t.last_offset),
-            human::grouped(signed(t.records)),
-            human::grouped(signed(t.batches)),
-            human::or_empty(t.first_timestamp.filter(|&ms| ms >= 0), human::time),
-            time(t.last_timestamp),
+            display::or_empty(t.first_offset, |n| style.grouped(n)),
+            style.grouped(t.last_offset),
+            style.grouped(signed(t.records)),
+            style.grouped(signed(t.batches)),
+            display::or_empty(t.first_timestamp.filter(|&ms| ms >= 0), |ms| style.time(ms)),
+            time(t.last_timestamp, style),
         ];
         if wide {
-            cells.push(human::or_empty(t.coordinator_epoch, |epoch| epoch.to_string()));
+            cells.push(display::or_empty(t.coordinator_epoch, |epoch| epoch.to_string()));
         }
         cells
     })

@@ -1,9 +1,10 @@
 //! `logbus explain lso`.
 
 use crate::connect::Connect;
+use crate::display;
 use crate::error::{CliError, Exit};
-use crate::human;
 use crate::output::Listing;
+use crate::style::Style;
 use crate::table::Table;
 use logbus_client::At;
 use logbus_model::{SuggestedCommand, TimestampMs};
@@ -47,7 +48,7 @@ impl Args {
             }
         } else {
             let names = || held_back.iter().map(|h| format!("{}:{}", h.topic, h.partition)).collect();
-            self.output.print("held_back", &held_back, names, |_| table(&held_back, now))?;
+            self.output.show("held_back", &held_back, names, |_, style| table(&held_back, now, style))?;
         }
         if self.output.is_table() {
             advice(&held_back, now).iter().for_each(|line| note!("{line}"));
@@ -72,7 +73,7 @@ fn read_target(target: &str) -> (String, Option<i32>) {
     both.map_or_else(|| (target.to_owned(), None), |(topic, partition)| (topic.to_owned(), Some(partition)))
 }
 
-fn table(held_back: &[HeldBack], now: i64) -> Table {
+fn table(held_back: &[HeldBack], now: i64, style: Style) -> Table {
     let mut table = Table::new(&["TOPIC", ">P", ">LSO", ">BEHIND", "TRANSACTION", "STATE", ">OPEN FOR", "ENDS"]);
     for held in held_back {
         let (transaction, producer) = (held.transaction.as_ref(), held.producer.as_ref());
@@ -80,27 +81,27 @@ fn table(held_back: &[HeldBack], now: i64) -> Table {
         table.row([
             held.topic.clone(),
             held.partition.to_string(),
-            human::grouped(held.stable_offset),
-            human::grouped(held.end_offset - held.stable_offset),
-            human::or_empty(transaction.map(|t| t.transactional_id.clone()).or_else(whose), |id| id),
+            style.grouped(held.stable_offset),
+            style.grouped(held.end_offset - held.stable_offset),
+            display::or_empty(transaction.map(|t| t.transactional_id.clone()).or_else(whose), |id| id),
             transaction
                 .map_or_else(|| if producer.is_some() { "hangs" } else { "ended" }.to_owned(), |t| t.state.clone()),
-            human::or_empty(held.began_ms(), |began| human::since(began, now)),
-            ends(held, now),
+            display::or_empty(held.began_ms(), |began| style.since(began, now)),
+            ends(held, now, style),
         ]);
     }
     table
 }
 
 /// When it ends by itself.
-fn ends(held: &HeldBack, now: i64) -> String {
+fn ends(held: &HeldBack, now: i64, style: Style) -> String {
     match (&held.transaction, &held.producer) {
         (Some(t), _) if t.state != "Ongoing" => "when its coordinator can".to_owned(),
         (Some(t), _) => {
             let left = t.started_ms.map(|started| started + i64::from(t.timeout_ms) - now);
-            human::or_empty(left, |left| match left {
+            display::or_empty(left, |left| match left {
                 ..0 => "overdue".to_owned(),
-                _ => format!("within {}", human::millis(left)),
+                _ => format!("within {}", style.millis(left)),
             })
         }
         (None, Some(_)) => "never".to_owned(),

@@ -3,9 +3,10 @@
 use serde::Serialize;
 
 use crate::connect::Connect;
+use crate::display;
 use crate::error::{CliError, Exit};
-use crate::human;
 use crate::output::Listing;
+use crate::style::Style;
 use crate::table::Table;
 use logbus_model::SuggestedCommand;
 use logbus_ops::quotas::{EntityType, Part};
@@ -53,7 +54,7 @@ impl Args {
         let told = Explanation { client_id: &client, user: &user, quotas: &found };
         let limited: Vec<&Decided> = found.iter().filter(|decided| !decided.limits.is_empty()).collect();
         let names = || limited.iter().map(|decided| decided.quota.name().to_owned()).collect();
-        self.output.print("throttle", &told, names, |_| table(&found))?;
+        self.output.show("throttle", &told, names, |_, style| table(&found, style))?;
         if self.output.is_table() {
             if limited.is_empty() {
                 note!("no quota limits client {client} of user {user}");
@@ -70,30 +71,30 @@ impl Args {
     }
 }
 
-fn table(found: &[Decided]) -> Table {
+fn table(found: &[Decided], style: Style) -> Table {
     let mut table = Table::new(&["QUOTA", ">LIMIT", "SET FOR", "SHARED BY", "NOW", "BEHIND IT"]);
     for decided in found {
         let first = decided.limits.first();
         let behind =
-            decided.limits.get(1).map(|next| format!("{} {}", shown(&next.entity), amount(decided.quota, next)));
+            decided.limits.get(1).map(|next| format!("{} {}", shown(&next.entity), amount(decided.quota, next, style)));
         table.row([
             decided.quota.name().to_owned(),
-            human::or_empty(first, |limit| amount(decided.quota, limit)),
-            human::or_empty(first, |limit| shown(&limit.entity)),
-            human::or_empty(first, |limit| shared(limit.shared_by).to_owned()),
-            first.map_or_else(String::new, |_| now(decided)),
+            display::or_empty(first, |limit| amount(decided.quota, limit, style)),
+            display::or_empty(first, |limit| shown(&limit.entity)),
+            display::or_empty(first, |limit| shared(limit.shared_by).to_owned()),
+            first.map_or_else(String::new, |_| now(decided, style)),
             behind.unwrap_or_default(),
         ]);
     }
     table
 }
 
-fn amount(kind: Kind, limit: &Limit) -> String {
-    if human::is_exact() {
+fn amount(kind: Kind, limit: &Limit, style: Style) -> String {
+    if style.is_exact() {
         return limit.value.to_string();
     }
     match kind {
-        Kind::ProducerByteRate | Kind::ConsumerByteRate => format!("{}/s", human::size(limit.value as i64)),
+        Kind::ProducerByteRate | Kind::ConsumerByteRate => format!("{}/s", style.size(limit.value as i64)),
         Kind::RequestPercentage => format!("{} %", limit.value),
         Kind::ControllerMutationRate => format!("{}/s", limit.value),
     }
@@ -108,12 +109,12 @@ const fn shared(by: Shared) -> &'static str {
 }
 
 /// The longest wait that a broker asks for now.
-fn now(decided: &Decided) -> String {
+fn now(decided: &Decided, style: Style) -> String {
     let Some(waits) = &decided.throttled_ms else { return "not known".to_owned() };
     match waits.iter().max_by_key(|(_, ms)| **ms) {
         None => "not known".to_owned(),
         Some((_, ..=0)) => "not throttled".to_owned(),
-        Some((broker, ms)) => format!("waits {} at broker {broker}", human::millis(i64::from(*ms))),
+        Some((broker, ms)) => format!("waits {} at broker {broker}", style.millis(i64::from(*ms))),
     }
 }
 
@@ -158,9 +159,9 @@ mod tests {
         let limit = Limit { entity, value: 1048576.0, shared_by: Shared::UserAndClient };
         let mut decided = Decided { quota: Kind::ProducerByteRate, limits: vec![limit], throttled_ms: None };
         assert_eq!(change(&decided), "logbus quotas set --user 'al ice' --default-client producer_byte_rate=LIMIT");
-        assert_eq!(now(&decided), "not known");
+        assert_eq!(now(&decided, Style::Human), "not known");
         decided.throttled_ms = Some([(1, 0), (2, 350)].into());
-        assert_eq!(now(&decided), "waits 350ms at broker 2");
-        assert_eq!(amount(decided.quota, &decided.limits[0]), "1.0 MiB/s");
+        assert_eq!(now(&decided, Style::Human), "waits 350ms at broker 2");
+        assert_eq!(amount(decided.quota, &decided.limits[0], Style::Human), "1.0 MiB/s");
     }
 }

@@ -26,7 +26,7 @@ impl Args {
         let (cluster, side) = self.connect.cluster_or(&self.controllers)?;
         let features = block_on(features::describe(&cluster, side))??;
         let names = || features.features.iter().map(|f| f.name.clone()).collect();
-        self.output.print("features", &features, names, |_| table(&features))?;
+        self.output.show("features", &features, names, |_, _| table(&features))?;
         Ok(Exit::Done)
     }
 }

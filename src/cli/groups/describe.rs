@@ -3,10 +3,11 @@
 use serde::Serialize;
 
 use crate::connect::Connect;
+use crate::display;
 use crate::error::{CliError, Exit};
-use crate::human;
 use crate::output::Listing;
 use crate::partial_answer::PartialAnswer;
+use crate::style::Style;
 use crate::table::Table;
 use logbus_cli_common::terminal::cell;
 use logbus_ops::OpsError;
@@ -74,8 +75,9 @@ impl Args {
         })?;
         let names = || shown.iter().map(|s| s.group.group.clone()).collect();
         let pages = |wide| shown.iter().map(|s| page(s, self.members, wide)).collect::<Vec<_>>().join("\n");
-        let rows = |wide| if self.members { member_table(&shown, wide) } else { offset_table(&shown, wide) };
-        self.output.pages("described-groups", &shown, names, pages, rows)?;
+        let rows =
+            |wide, style| if self.members { member_table(&shown, wide) } else { offset_table(&shown, wide, style) };
+        self.output.show_pages("described-groups", &shown, names, pages, rows)?;
         Ok(untold.end(!shown.is_empty()))
     }
 }
@@ -90,12 +92,12 @@ fn page(shown: &Shown, members: bool, wide: bool) -> String {
         group.state,
         group.kind.to_lowercase(),
         group.members.len(),
-        human::or_empty(lag, human::count),
+        display::or_empty(lag, display::count),
         group.coordinator,
         group.coordinator_address,
     );
     let one = std::slice::from_ref(shown);
-    let table = if members { member_table(one, wide) } else { offset_table(one, wide) };
+    let table = if members { member_table(one, wide) } else { offset_table(one, wide, Style::Human) };
     if table.is_empty() {
         text.push_str(match shown.offsets_error {
             _ if members => "no members\n",
@@ -117,7 +119,7 @@ fn page(shown: &Shown, members: bool, wide: bool) -> String {
 fn remarks(shown: &Shown) -> Vec<String> {
     let mut remarks = Vec::new();
     for row in &shown.uncommitted {
-        let records = human::grouped(row.lag.unwrap_or_default());
+        let records = display::grouped(row.lag.unwrap_or_default());
         remarks.push(format!("{}-{}: {records} records, and no offset committed", row.topic, row.partition));
     }
     for row in &shown.offsets {
@@ -127,7 +129,8 @@ fn remarks(shown: &Shown) -> Vec<String> {
             remarks.push(format!("{place}: {}", Verdict::PastEnd { committed, end: standing.end }));
         }
         if standing.deleted_unread() > 0 {
-            remarks.push(format!("{place}: {} records were deleted unread", human::grouped(standing.deleted_unread())));
+            remarks
+                .push(format!("{place}: {} records were deleted unread", display::grouped(standing.deleted_unread())));
         }
     }
     remarks
@@ -137,7 +140,7 @@ fn host(text: &str) -> String {
     text.trim_start_matches('/').to_owned()
 }
 
-fn offset_table(all: &[Shown], wide: bool) -> Table {
+fn offset_table(all: &[Shown], wide: bool, style: Style) -> Table {
     let mut columns = vec!["GROUP", "TOPIC", ">P", ">COMMITTED", ">END", ">LAG", "CLIENT", "HOST"];
     if wide {
         columns.extend([">START", ">EPOCH", "MEMBER"]);
@@ -145,20 +148,20 @@ fn offset_table(all: &[Shown], wide: bool) -> Table {
     let mut table = Table::new(&columns);
     for (shown, o) in all.iter().flat_map(|shown| shown.offsets.iter().map(move |o| (shown, o))) {
         let member = o.member.and_then(|index| shown.group.members.get(index));
-        let end = o.reason().unwrap_or_else(|| human::or_empty(o.end, human::grouped));
+        let end = o.reason().unwrap_or_else(|| display::or_empty(o.end, |n| style.grouped(n)));
         let mut row = vec![
             shown.group.group.clone(),
             o.topic.clone(),
             o.partition.to_string(),
-            human::or_empty(o.committed, human::grouped),
+            display::or_empty(o.committed, |n| style.grouped(n)),
             end,
-            human::or_empty(o.lag, human::grouped),
+            display::or_empty(o.lag, |n| style.grouped(n)),
             member.map_or_else(String::new, |m| m.client_id.clone()),
             member.map_or_else(String::new, |m| host(&m.host)),
         ];
         if wide {
-            row.push(human::or_empty(o.start, human::grouped));
-            row.push(human::or_empty(o.leader_epoch, |e| e.to_string()));
+            row.push(display::or_empty(o.start, |n| style.grouped(n)));
+            row.push(display::or_empty(o.leader_epoch, |e| e.to_string()));
             row.push(member.map_or_else(String::new, |m| m.id.clone()));
         }
         table.row(row);
@@ -184,7 +187,7 @@ fn member_table(all: &[Shown], wide: bool) -> Table {
         ];
         if wide {
             row.push(m.instance_id.clone().unwrap_or_default());
-            row.push(human::or_empty(m.epoch, |e| e.to_string()));
+            row.push(display::or_empty(m.epoch, |e| e.to_string()));
         }
         table.row(row);
     }

@@ -30,7 +30,7 @@ impl Args {
         let (listed, silent) =
             self.connect.run(|cluster| async move { groups::list(&cluster, &self.state, &self.kind).await })?;
         let names = || listed.iter().map(|g| g.group.clone()).collect();
-        self.output.print("groups", &listed, names, |_| {
+        self.output.show("groups", &listed, names, |_, _| {
             let mut table = Table::new(&["GROUP", "STATE", "TYPE", "PROTOCOL", ">COORDINATOR"]);
             for g in &listed {
                 table.row([

@@ -6,9 +6,10 @@ use serde::Serialize;
 
 use super::{describe_command, undo_hint};
 use crate::connect::Connect;
+use crate::display;
 use crate::error::{CliError, Exit};
-use crate::human;
 use crate::output::{Output, say};
+use crate::style::Style;
 use crate::table::Table;
 use logbus_client::read_text;
 use logbus_ops::groups::saved::{self, Restored, SavedOffsets};
@@ -126,7 +127,7 @@ impl CloneArgs {
 
 impl Common {
     fn run(&self, saved: &SavedOffsets) -> Result<Exit, CliError> {
-        self.output.check(&(), |_| table(&[]))?;
+        self.output.validate(&(), |_, style| table(&[], style))?;
         let rows = self.connect.run(|cluster| async move { saved::diff(&cluster, saved).await })?;
         let changed = rows.iter().filter(|row| row.committed != row.new).count();
         let written = self.execute && changed > 0;
@@ -138,7 +139,7 @@ impl Common {
         }
         let names = || rows.iter().map(|row| format!("{}-{}", row.topic, row.partition)).collect();
         let shown = Shown { group: &saved.group, moves: &rows };
-        self.output.print("restored-offsets", &shown, names, |_| table(&rows))?;
+        self.output.show("restored-offsets", &shown, names, |_, style| table(&rows, style))?;
         if self.output.is_table() {
             say(&match (changed, written) {
                 (0, _) => format!("group {} stands there already.\n", saved.group),
@@ -153,13 +154,13 @@ impl Common {
     }
 }
 
-fn table(rows: &[Restored]) -> Table {
+fn table(rows: &[Restored], style: Style) -> Table {
     let mut table = Table::new(&["TOPIC", ">P", ">COMMITTED", ">NEW", ">CHANGE"]);
     for row in rows {
         let change = match (row.committed, row.new) {
             (Some(now), Some(new)) if now == new => "0".to_owned(),
-            (Some(now), Some(new)) if new > now => format!("+{} skipped", human::grouped(new - now)),
-            (Some(now), Some(new)) => format!("{} replayed", human::grouped(new - now)),
+            (Some(now), Some(new)) if new > now => format!("+{} skipped", style.grouped(new - now)),
+            (Some(now), Some(new)) => format!("{} replayed", style.grouped(new - now)),
             (Some(_), None) => "commit deleted".to_owned(),
             (None, Some(_)) => "first commit".to_owned(),
             (None, None) => String::new(),
@@ -167,8 +168,8 @@ fn table(rows: &[Restored]) -> Table {
         table.row([
             row.topic.clone(),
             row.partition.to_string(),
-            human::or_empty(row.committed, human::grouped),
-            human::or_empty(row.new, human::grouped),
+            display::or_empty(row.committed, |n| style.grouped(n)),
+            display::or_empty(row.new, |n| style.grouped(n)),
             change,
         ]);
     }

@@ -5,9 +5,10 @@ use std::time::Duration;
 
 use super::{describe_command, undo_hint};
 use crate::connect::Connect;
+use crate::display;
 use crate::error::{CliError, Exit};
-use crate::human;
 use crate::output::{Output, say};
+use crate::style::Style;
 use crate::table::Table;
 use logbus_client::read_text;
 use logbus_model::TimestampMs;
@@ -106,7 +107,7 @@ impl To {
         } else if let Some(n) = self.shift_by {
             ResetTo::ShiftBy(n)
         } else if let Some(text) = &self.to_datetime {
-            ResetTo::Time(TimestampMs(human::parse_time(text, now).map_err(CliError::usage)?))
+            ResetTo::Time(TimestampMs(display::parse_time(text, now).map_err(CliError::usage)?))
         } else if let Some(back) = self.by_duration {
             ResetTo::Time(TimestampMs(now - back.as_millis() as i64))
         } else if let Some(path) = &self.from_file {
@@ -134,7 +135,7 @@ impl Args {
             self.connect.run(|cluster| async move { offset_reset::plan(&cluster, &group, &scope, &to).await })?;
         let moves = plan.moves.iter().any(|m| m.change() != Some(0));
         if execute && moves {
-            self.output.check(&plan, |_| table(&plan))?;
+            self.output.validate(&plan, |_, style| table(&plan, style))?;
             if self.evict && !self.yes {
                 return self.tell_who_would_go();
             }
@@ -155,7 +156,7 @@ impl Args {
             return Ok(Exit::Done);
         }
         let names = || plan.moves.iter().map(|m| format!("{}-{}", m.topic, m.partition)).collect();
-        self.output.print("reset-offsets", &plan, names, |_| table(&plan))?;
+        self.output.show("reset-offsets", &plan, names, |_, style| table(&plan, style))?;
         if !execute && moves {
             // Where it would go is worth a look before the members are stopped; a dry run foretells the refusal.
             let group = &plan.group;
@@ -184,36 +185,36 @@ impl Args {
     }
 }
 
-fn change(m: &Move) -> String {
+fn change(m: &Move, style: Style) -> String {
     match m.change() {
-        None => human::EMPTY.into(),
+        None => display::EMPTY.into(),
         Some(0) => "0".into(),
-        Some(n) if n > 0 => format!("+{} skipped", human::grouped(n)),
-        Some(n) => format!("{} replayed", human::grouped(n)),
+        Some(n) if n > 0 => format!("+{} skipped", style.grouped(n)),
+        Some(n) => format!("{} replayed", style.grouped(n)),
     }
 }
 
-fn note(m: &Move) -> String {
+fn note(m: &Move, style: Style) -> String {
     match (m.note, m.time_ms) {
         (Some(Note::PastEnd), _) => "the end: the wish lies past it".into(),
         (Some(Note::BeforeStart), _) => "the start: the wish lies before it".into(),
         (Some(Note::NothingThatLate), _) => "the end: no record that late".into(),
-        (None, Some(ms)) if ms >= 0 => human::time_millis(ms),
-        _ => human::EMPTY.into(),
+        (None, Some(ms)) if ms >= 0 => style.time_millis(ms),
+        _ => display::EMPTY.into(),
     }
 }
 
 /// Old and new offsets, a row a partition.
-pub fn table(plan: &ResetPlan) -> Table {
+pub fn table(plan: &ResetPlan, style: Style) -> Table {
     let mut table = Table::new(&["TOPIC", ">P", ">COMMITTED", ">NEW", ">CHANGE", "TIME OF NEW OFFSET"]);
     for m in &plan.moves {
         table.row([
             m.topic.clone(),
             m.partition.to_string(),
-            human::or_empty(m.committed, human::grouped),
-            human::grouped(m.new),
-            change(m),
-            note(m),
+            display::or_empty(m.committed, |n| style.grouped(n)),
+            style.grouped(m.new),
+            change(m, style),
+            note(m, style),
         ]);
     }
     table
@@ -227,10 +228,10 @@ pub fn what(plan: &ResetPlan) -> String {
     let moved = plan.moves.iter().filter(|m| m.change() != Some(0)).count();
     let mut parts = Vec::new();
     if skipped > 0 {
-        parts.push(format!("skip {} records", human::grouped(skipped)));
+        parts.push(format!("skip {} records", display::grouped(skipped)));
     }
     if replayed < 0 {
-        parts.push(format!("replay {} records", human::grouped(-replayed)));
+        parts.push(format!("replay {} records", display::grouped(-replayed)));
     }
     match (parts.is_empty(), moved) {
         (true, 0) => "change nothing".to_owned(),
@@ -267,8 +268,8 @@ mod tests {
             "would skip 1,000 records and replay 7 records in 2 partitions. \
              Nothing was changed: add --execute to apply.\n"
         );
-        assert_eq!(change(&plan.moves[0]), "+1,000 skipped");
-        assert_eq!(change(&plan.moves[1]), "-7 replayed");
+        assert_eq!(change(&plan.moves[0], Style::Human), "+1,000 skipped");
+        assert_eq!(change(&plan.moves[1], Style::Human), "-7 replayed");
         let fresh = ResetPlan { moves: vec![one(None, 0)], ..plan };
         assert_eq!(summary(&fresh, true), "done: set 1 offsets.\n");
     }

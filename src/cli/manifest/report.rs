@@ -67,7 +67,7 @@ pub(super) fn show(changes: &[Change], impact: &Impact, output: &Output) -> Resu
     }
     let rows = rows(changes, impact);
     let names = || changes.iter().map(|change| change.name.clone()).collect();
-    output.print("changes", &rows, names, |wide| {
+    output.show("changes", &rows, names, |wide, _| {
         let table = table(&rows, output.is_table());
         if !wide && !output.is_arranged() && terminal::can_draw() { narrowed(table, changes) } else { table }
     })?;

@@ -20,7 +20,7 @@ impl Args {
     pub(super) fn run(self) -> Result<Exit, CliError> {
         let found = self.wanted.of(self.admin.ask()?)?;
         let names = || found.iter().map(ToString::to_string).collect();
-        self.output.print("metric-samples", &found, names, |_| {
+        self.output.show("metric-samples", &found, names, |_, _| {
             let mut table = Table::new(&["METRIC", "LABELS", ">NUMBER"]);
             for sample in &found {
                 let labels: Vec<String> = sample.labels.iter().map(|(name, value)| format!("{name}={value}")).collect();

@@ -31,7 +31,7 @@ impl Args {
             |f: logbus_ops::metrics::Family| Row { samples: f.samples.len(), name: f.name, kind: f.kind, help: f.help };
         let rows: Vec<Row> = self.admin.ask()?.into_iter().map(row).collect();
         let names = || rows.iter().map(|row| row.name.clone()).collect();
-        self.output.print("metrics", &rows, names, |_| {
+        self.output.show("metrics", &rows, names, |_, _| {
             let mut table = Table::new(&["METRIC", "TYPE", ">NUMBERS", "COUNTS"]);
             for row in &rows {
                 table.row([row.name.clone(), row.kind.clone(), row.samples.to_string(), row.help.clone()]);

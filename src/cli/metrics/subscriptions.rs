@@ -59,7 +59,7 @@ impl Args {
             }
         }
         let names = || rows.iter().map(|row| row.name.clone()).collect();
-        self.output.print("subscriptions", &rows, names, |_| {
+        self.output.show("subscriptions", &rows, names, |_, _| {
             let mut table = Table::new(&["NAME", "METRICS", ">INTERVAL MS", "CLIENTS"]);
             for row in &rows {
                 let text = |value: &Option<String>| value.clone().unwrap_or_default();

@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
 use super::{Admin, Wanted, number};
+use crate::display;
 use crate::error::{CliError, Exit};
-use crate::human;
 use crate::output::say;
 use logbus_model::TimestampMs;
 
@@ -15,7 +15,7 @@ pub struct Args {
     #[command(flatten)]
     wanted: Wanted,
     /// Time between two looks
-    #[arg(short, long, value_name = "TIME", default_value = "2s", value_parser = human::parse_duration)]
+    #[arg(short, long, value_name = "TIME", default_value = "2s", value_parser = display::parse_duration)]
     interval: Duration,
     /// Stop after so many looks
     #[arg(short = 'n', long, value_name = "N")]
@@ -31,7 +31,7 @@ impl Args {
         loop {
             let seconds = last.elapsed().as_secs_f64();
             last = Instant::now();
-            let time = human::time(TimestampMs::now().0);
+            let time = display::time(TimestampMs::now().0);
             let mut text = String::new();
             for sample in self.wanted.of(self.admin.ask()?)? {
                 let name = sample.to_string();

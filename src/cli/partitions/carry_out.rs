@@ -9,9 +9,10 @@ use serde::Serialize;
 
 use crate::actions::Actions;
 use crate::connect::Connect;
+use crate::display;
 use crate::error::{CliError, Exit};
-use crate::human;
 use crate::output::{Output, say};
+use crate::style::Style;
 use crate::table::Table;
 use logbus_cli_common::terminal;
 use logbus_client::{At, read_text};
@@ -44,7 +45,7 @@ pub struct Carrying {
 
 /// A rate as people write it: `50MB`, `50MB/s`; the brokers take nothing below 1 byte a second.
 pub fn rate(text: &str) -> Result<u64, String> {
-    match human::parse_size(text.trim().trim_end_matches("/s"))? {
+    match display::parse_size(text.trim().trim_end_matches("/s"))? {
         0 => Err("a rate of 0 would stop the replicas for good".to_owned()),
         rate => Ok(rate),
     }
@@ -64,21 +65,21 @@ pub fn show(plan: &Plan, output: &Output) -> Result<(), CliError> {
     if plan.moves.is_empty() && output.is_table() {
         return say("Nothing has to move.\n");
     }
-    output.print("reassignment-plan", &shown, names, |_| table(plan))?;
+    output.show("reassignment-plan", &shown, names, |_, style| table(plan, style))?;
     if output.is_table() { say(&format!("{}\n", sum(plan))) } else { Ok(()) }
 }
 
 /// What moves where, a row a partition.
-pub fn table(plan: &Plan) -> Table {
+pub fn table(plan: &Plan, style: Style) -> Table {
     let mut table = Table::new(&["TOPIC", ">P", "FROM", "TO", ">COPIES", ">SIZE"]);
     for m in &plan.moves {
         table.row([
             m.topic.clone(),
             m.partition.to_string(),
-            human::ids(&m.from),
-            human::ids(&m.to),
+            display::ids(&m.from),
+            display::ids(&m.to),
             m.adding().count().to_string(),
-            human::size(i64::try_from(m.bytes).unwrap_or(i64::MAX)),
+            style.size(i64::try_from(m.bytes).unwrap_or(i64::MAX)),
         ]);
     }
     table
@@ -86,7 +87,7 @@ pub fn table(plan: &Plan) -> Table {
 
 /// What a plan comes to.
 pub fn sum(plan: &Plan) -> String {
-    let bytes = human::size(i64::try_from(plan.bytes()).unwrap_or(i64::MAX));
+    let bytes = display::size(i64::try_from(plan.bytes()).unwrap_or(i64::MAX));
     format!("{} partitions change, {} replicas to copy, {bytes}", plan.moves.len(), plan.replicas())
 }
 
@@ -226,7 +227,7 @@ pub fn words_of(cleared: &Limits) -> Vec<String> {
     if !cleared.moved_topics.is_empty() {
         let topics = cleared.moved_topics.iter().map(String::as_str).collect::<Vec<_>>().join(",");
         let brokers: Vec<i32> = cleared.brokers.keys().copied().collect();
-        lines.push(format!("took the throttle off topics {topics} and brokers {}", human::ids(&brokers)));
+        lines.push(format!("took the throttle off topics {topics} and brokers {}", display::ids(&brokers)));
     }
     lines
 }
@@ -251,9 +252,9 @@ impl Bar {
         // Partitions that have arrived are no longer counted: what is left is taken from the whole.
         let left = seen.progress.total_bytes().saturating_sub(seen.progress.done_bytes());
         bar.set_position(self.total.saturating_sub(left));
-        let bytes = |n: f64| human::size(n as i64);
+        let bytes = |n: f64| display::size(n as i64);
         let time =
-            seen.progress.time_left(seen.rate).map_or_else(String::new, |t| format!("  {} left", human::duration(t)));
+            seen.progress.time_left(seen.rate).map_or_else(String::new, |t| format!("  {} left", display::duration(t)));
         let limit =
             seen.throttle.map_or_else(String::new, |rate| format!(", at most {}/s a broker", bytes(rate as f64)));
         let partitions = seen.progress.partitions.len();

@@ -36,7 +36,7 @@ impl Args {
     pub(super) fn run(self) -> Result<Exit, CliError> {
         let kind = if self.unclean { ElectionType::Unclean } else { ElectionType::Preferred };
         let cluster = self.connect.cluster()?;
-        self.output.check(&[(); 0], |_| table(&[]))?;
+        self.output.validate(&[(); 0], |_, _| table(&[]))?;
         let mut elections = block_on(async {
             let wanted = if self.all { None } else { Some(expand(&cluster, &self.partitions).await?) };
             Ok::<_, CliError>(if self.dry_run {
@@ -52,7 +52,7 @@ impl Args {
         if elections.is_empty() && self.output.is_table() {
             say("No partition needs an election.\n")?;
         } else {
-            self.output.print("elections", &elections, names, |_| table(&elections))?;
+            self.output.show("elections", &elections, names, |_, _| table(&elections))?;
         }
         if self.dry_run && led > 0 && self.output.is_table() {
             say("Nothing was changed: leave out --dry-run to elect.\n")?;

@@ -52,7 +52,7 @@ impl Args {
         let wanted = self.partitions.iter().map(|word| Ok(((at(word)?, self.broker), self.to.clone())));
         let wanted = wanted.collect::<Result<LogDirs, CliError>>()?;
         let cluster = self.connect.cluster()?;
-        self.output.check(&[(); 0], |_| table(&[], self.dry_run))?;
+        self.output.validate(&[(); 0], |_, _| table(&[], self.dry_run))?;
         let answers: BTreeMap<(At, i32), ErrorCode> = match self.dry_run {
             true => block_on(requests::try_log_dirs(&cluster, &wanted))??,
             false => block_on(requests::alter_log_dirs(&cluster, &wanted))??,
@@ -68,7 +68,7 @@ impl Args {
             })
             .collect();
         let names = || answers.keys().map(|(at, _)| name(at)).collect();
-        self.output.print("log-dir-moves", &asked, names, |_| table(&asked, self.dry_run))?;
+        self.output.show("log-dir-moves", &asked, names, |_, _| table(&asked, self.dry_run))?;
         let refused: Vec<&ErrorCode> = answers.values().filter(|code| **code != ErrorCode::None).collect();
         if refused.len() < answers.len() && self.output.is_table() {
             match self.dry_run {

@@ -43,7 +43,7 @@ impl Args {
             });
         }
         let names = || rows.iter().map(|row| row.name.clone()).collect();
-        self.output.print("profiles", &rows, names, |_| {
+        self.output.show("profiles", &rows, names, |_, _| {
             let mut table = Table::new(&["PROFILE", "BROKERS", "SECURITY", "LIMITS", "IN USE"]);
             for row in &rows {
                 let mut limits: Vec<String> = Vec::new();

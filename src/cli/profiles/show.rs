@@ -35,7 +35,7 @@ impl Args {
             .map(|(key, value)| (key, if is_secret(key) { "(hidden)" } else { value }))
             .collect();
         let names = || shown.keys().map(|key| (*key).to_owned()).collect();
-        self.output.print("profile", &shown, names, |_| {
+        self.output.show("profile", &shown, names, |_, _| {
             let mut table = Table::new(&["SETTING", "VALUE"]);
             for (key, value) in &shown {
                 table.row([(*key).to_owned(), (*value).to_owned()]);

@@ -1,9 +1,10 @@
 //! `logbus quorum describe`.
 
 use crate::connect::{Connect, Controllers, block_on};
+use crate::display;
 use crate::error::{CliError, Exit};
-use crate::human;
 use crate::output::{Listing, say};
+use crate::style::Style;
 use crate::table::Table;
 use logbus_ops::quorum::{self, Quorum, Replica};
 
@@ -45,7 +46,7 @@ impl Args {
 
     fn print(&self, quorum: &Quorum) -> Result<(), CliError> {
         let names = || quorum.voters.iter().map(|voter| voter.id.to_string()).collect();
-        self.output.print("quorum", quorum, names, |wide| table(quorum, wide))
+        self.output.show("quorum", quorum, names, |wide, style| table(quorum, wide, style))
     }
 
     /// What is known is shown, and is not what was asked for.
@@ -61,7 +62,7 @@ impl Args {
             format!(
                 "{} of the controllers {} must run and reach each other; they elect one within seconds",
                 quorum.majority(),
-                human::ids(&voters)
+                display::ids(&voters)
             )
         };
         Err(CliError::failed(format!("no controller is active in cluster {}", quorum.cluster_id))
@@ -70,7 +71,7 @@ impl Args {
     }
 }
 
-fn table(quorum: &Quorum, wide: bool) -> Table {
+fn table(quorum: &Quorum, wide: bool, style: Style) -> Table {
     let mut columns = vec![">NODE", "ROLE", ">END", ">BEHIND", "LAST FETCH", "CAUGHT UP"];
     if wide {
         columns.extend(["DIRECTORY ID", "ENDPOINTS"]);
@@ -79,15 +80,15 @@ fn table(quorum: &Quorum, wide: bool) -> Table {
     // By the leader's clock: the two clocks need not agree, and the leader's own row says what it was then.
     let now = quorum.leader().and_then(|leader| leader.last_fetch);
     let ago = |at: Option<i64>| match (at, now) {
-        (Some(at), Some(now)) => human::ago(at, now),
+        (Some(at), Some(now)) => style.ago(at, now),
         _ => String::new(),
     };
     let mut row = |replica: &Replica, role: &str| {
         let mut row = vec![
             replica.id.to_string(),
             role.to_owned(),
-            human::or_empty(Some(replica.log_end_offset).filter(|end| *end >= 0), |end| end.to_string()),
-            human::or_empty(quorum.is_led().then(|| quorum.lag(replica)), |lag| lag.to_string()),
+            display::or_empty(Some(replica.log_end_offset).filter(|end| *end >= 0), |end| end.to_string()),
+            display::or_empty(quorum.is_led().then(|| quorum.lag(replica)), |lag| lag.to_string()),
             ago(replica.last_fetch),
             ago(replica.last_caught_up),
         ];

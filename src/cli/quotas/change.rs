@@ -3,8 +3,8 @@
 use super::{Entity, shown};
 use crate::actions::Actions;
 use crate::connect::Connect;
+use crate::display;
 use crate::error::{CliError, Exit};
-use crate::human;
 use crate::output::Output;
 use logbus_ops::quotas;
 
@@ -61,7 +61,7 @@ impl UnsetArgs {
 fn parse_limit(text: &str) -> Result<(String, f64), String> {
     let (name, value) = crate::configs::parse_pair(text)?;
     let number = value.parse().ok().filter(|n: &f64| n.is_finite());
-    let size = || human::parse_size(&value).ok().filter(|_| name.ends_with("byte_rate")).map(|bytes| bytes as f64);
+    let size = || display::parse_size(&value).ok().filter(|_| name.ends_with("byte_rate")).map(|bytes| bytes as f64);
     match number.or_else(size) {
         Some(limit) => Ok((name, limit)),
         None => Err(format!("{value} is not a number")),

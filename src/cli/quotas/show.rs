@@ -64,7 +64,7 @@ fn print(output: Listing, mut all: Vec<Quotas>) -> Result<Exit, CliError> {
     }
     all.iter_mut().for_each(|quotas| quotas.values.sort_rows_by(|a, b| a.name.cmp(&b.name)));
     let names = || all.iter().map(|quotas| shown(&quotas.entity)).collect();
-    output.print("quotas", &all, names, |_| table(&all))?;
+    output.show("quotas", &all, names, |_, _| table(&all))?;
     Ok(Exit::Done)
 }
 

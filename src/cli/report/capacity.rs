@@ -5,10 +5,11 @@ use std::time::Duration;
 use serde::Serialize;
 
 use crate::connect::Connect;
+use crate::display;
 use crate::error::{CliError, Exit};
-use crate::human;
 use crate::output::Listing;
 use crate::partial_answer::PartialAnswer;
+use crate::style::Style;
 use crate::table::Table;
 use logbus_ops::report::capacity::{self, Load, Measured, Needs};
 
@@ -27,7 +28,7 @@ pub struct Args {
     #[arg(value_name = "TOPIC", conflicts_with = "rate")]
     topics: Vec<String>,
     /// Over which time rates are measured
-    #[arg(long, value_name = "TIME", default_value = "1h", value_parser = human::parse_duration)]
+    #[arg(long, value_name = "TIME", default_value = "1h", value_parser = display::parse_duration)]
     window: Duration,
     /// As if so many times as much came
     #[arg(long, value_name = "FACTOR", default_value_t = 1.0)]
@@ -36,10 +37,10 @@ pub struct Args {
     #[arg(long, value_name = "N", requires = "record_size")]
     rate: Option<f64>,
     /// Bytes of one of its records, as compressed as they will be
-    #[arg(long, value_name = "SIZE", value_parser = human::parse_size, requires = "rate")]
+    #[arg(long, value_name = "SIZE", value_parser = display::parse_size, requires = "rate")]
     record_size: Option<u64>,
     /// How long it keeps them
-    #[arg(long, value_name = "TIME", default_value = "7d", value_parser = human::parse_duration)]
+    #[arg(long, value_name = "TIME", default_value = "7d", value_parser = display::parse_duration)]
     retention: Duration,
     /// Replicas of each of its partitions
     #[arg(short, long, value_name = "N", default_value_t = 3)]
@@ -94,8 +95,8 @@ impl Args {
         }
         let shown = shown(measured, self.growth);
         let names = || shown.topics.iter().map(|row| row.load.topic.clone()).collect();
-        let page = |_| format!("{}{}", table(&shown).render(), sum(&shown));
-        self.output.pages("capacity", &shown, names, page, |_| table(&shown))?;
+        let page = |_| format!("{}{}", table(&shown, Style::Human).render(), sum(&shown));
+        self.output.show_pages("capacity", &shown, names, page, |_, style| table(&shown, style))?;
         Ok(untold.end(true))
     }
 
@@ -131,11 +132,11 @@ fn shown(measured: Measured, growth: f64) -> Shown {
     Shown { topics, total, disk_total: measured.disk_total, disk_free: measured.disk_free }
 }
 
-fn bytes(n: f64) -> String {
-    human::size(n as i64)
+fn bytes(n: f64, style: Style) -> String {
+    style.size(n as i64)
 }
 
-fn table(shown: &Shown) -> Table {
+fn table(shown: &Shown, style: Style) -> Table {
     let columns = [
         "TOPIC",
         ">IN REC/S",
@@ -153,23 +154,23 @@ fn table(shown: &Shown) -> Table {
     for Row { load, needs } in &shown.topics {
         let retention = match (load.compacted, load.retention_ms, load.retention_bytes) {
             (true, ..) => "compacted".to_owned(),
-            (_, Some(ms), None) => human::millis(ms),
-            (_, Some(ms), Some(n)) => format!("{} or {}", human::millis(ms), human::size(n)),
-            (_, None, Some(n)) => human::size(n),
+            (_, Some(ms), None) => style.millis(ms),
+            (_, Some(ms), Some(n)) => format!("{} or {}", style.millis(ms), style.size(n)),
+            (_, None, Some(n)) => style.size(n),
             (_, None, None) => "unlimited".to_owned(),
         };
         table.row([
             load.topic.clone(),
-            human::rate(load.records_per_second),
-            bytes(load.record_bytes),
+            style.rate(load.records_per_second),
+            bytes(load.record_bytes, style),
             retention,
             load.replication_factor.to_string(),
             load.readers.to_string(),
-            human::or_empty(load.disk_now, human::size),
-            human::or_empty(needs.disk, bytes),
-            bytes(needs.network_in),
-            bytes(needs.network_out),
-            human::or_empty(load.measured_s, |seconds| human::duration(Duration::from_secs_f64(seconds))),
+            display::or_empty(load.disk_now, |bytes| style.size(bytes)),
+            display::or_empty(needs.disk, |item| bytes(item, style)),
+            bytes(needs.network_in, style),
+            bytes(needs.network_out, style),
+            display::or_empty(load.measured_s, |seconds| style.duration(Duration::from_secs_f64(seconds))),
         ]);
     }
     table
@@ -193,10 +194,10 @@ fn sum(shown: &Shown) -> String {
     let disks = match shown.disk_total {
         Some(total) if total > 0 => {
             let percent = needed / total as f64 * 100.0;
-            format!(" of {} on all disks ({percent:.0} %)", human::size(total))
+            format!(" of {} on all disks ({percent:.0} %)", display::size(total))
         }
         _ => String::new(),
     };
-    let (into, out) = (bytes(shown.total.network_in), bytes(shown.total.network_out));
-    format!("in all: disk {at_least}{}{disks}, network {into}/s in, {out}/s out\n{young}", bytes(needed))
+    let (into, out) = (bytes(shown.total.network_in, Style::Human), bytes(shown.total.network_out, Style::Human));
+    format!("in all: disk {at_least}{}{disks}, network {into}/s in, {out}/s out\n{young}", bytes(needed, Style::Human))
 }

@@ -4,10 +4,11 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use crate::connect::Connect;
+use crate::display;
 use crate::error::{CliError, Exit};
-use crate::human;
 use crate::output::{Listing, say};
 use crate::partial_answer::PartialAnswer;
+use crate::style::Style;
 use crate::table::Table;
 use logbus_model::{TimestampMs, shell_quoted};
 use logbus_ops::report::stale::{self, Kind, Report, Stale, Why};
@@ -25,7 +26,7 @@ Examples:
   logbus report stale --script delete.sh         a script that would delete them, to be read first")]
 pub struct Args {
     /// How long no record came to a topic
-    #[arg(long, value_name = "TIME", default_value = "30d", value_parser = human::parse_duration)]
+    #[arg(long, value_name = "TIME", default_value = "30d", value_parser = display::parse_duration)]
     older_than: Duration,
     /// Write a shell script that deletes what was found
     #[arg(long, value_name = "FILE")]
@@ -56,7 +57,7 @@ impl Args {
         let is_whole = untold.is_empty();
         if !found.is_empty() || !self.output.is_table() {
             let names = || found.iter().map(|one| one.name.clone()).collect();
-            self.output.print("stale", &found, names, |_| table(&found))?;
+            self.output.show("stale", &found, names, |_, style| table(&found, style))?;
         } else if is_whole {
             say("Everything is in use.\n")?;
         }
@@ -75,32 +76,32 @@ const fn kind(kind: Kind) -> &'static str {
 }
 
 /// Why, and what speaks against it.
-fn reason(one: &Stale) -> String {
+fn reason(one: &Stale, style: Style) -> String {
     let but = if one.compacted { "; but it is compacted: schemas, connectors and others keep state so" } else { "" };
-    format!("{}{but}", why(&one.why))
+    format!("{}{but}", why(&one.why, style))
 }
 
-fn why(why: &Why) -> String {
+fn why(why: &Why, style: Style) -> String {
     match why {
         Why::Idle => "no record came for long, nobody reads it".to_owned(),
         Why::NoRecords => "holds no record, nobody reads it".to_owned(),
         Why::TopicsGone => "no members, its topics are gone".to_owned(),
-        Why::LeftBehind { lag } => format!("no members, {} records behind", human::count(*lag)),
+        Why::LeftBehind { lag } => format!("no members, {} records behind", style.count(*lag)),
         Why::NothingToRead => "no members, nothing comes to its topics".to_owned(),
         Why::Nothing => "no members, no offsets".to_owned(),
     }
 }
 
-fn table(found: &[Stale]) -> Table {
+fn table(found: &[Stale], style: Style) -> Table {
     let mut table = Table::new(&["KIND", "NAME", "LAST RECORD", ">SIZE", "WHY"]);
     let now = TimestampMs::now().0;
     for one in found {
         table.row([
             kind(one.kind).to_owned(),
             one.name.clone(),
-            human::or_empty(one.last_record_ms, |ms| human::ago(ms, now)),
-            human::or_empty(one.bytes, human::size),
-            reason(one),
+            display::or_empty(one.last_record_ms, |ms| style.ago(ms, now)),
+            display::or_empty(one.bytes, |bytes| style.size(bytes)),
+            reason(one, style),
         ]);
     }
     table
@@ -118,7 +119,11 @@ fn script(found: &[Stale], cluster: &str) -> String {
         } else {
             format!(" {name}{cluster} --yes")
         };
-        text.push_str(&format!("# {}\n{mark}logbus {}s delete{arguments}\n", reason(one), kind(one.kind)));
+        text.push_str(&format!(
+            "# {}\n{mark}logbus {}s delete{arguments}\n",
+            reason(one, Style::Human),
+            kind(one.kind)
+        ));
     }
     // Control characters are quoted as $'\x0a', which not every sh reads.
     let shell = if text.contains("$'\\x") { "bash" } else { "sh" };

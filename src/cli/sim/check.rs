@@ -6,8 +6,8 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use super::Form;
+use crate::display;
 use crate::error::{CliError, Exit};
-use crate::human;
 use crate::output::{print_json, say};
 use logbus_cli_common::lines;
 use logbus_sim::check::{Report, check, check_unsynced};
@@ -24,7 +24,7 @@ pub struct Args {
     file: PathBuf,
     /// Let a power cut of all nodes take what was acknowledged so long before it, from the end of each partition: 60s
     /// where `log.flush.offset.checkpoint.interval.ms` is as it comes
-    #[arg(long, value_name = "TIME", value_parser = human::parse_duration)]
+    #[arg(long, value_name = "TIME", value_parser = display::parse_duration)]
     unsynced: Option<Duration>,
     /// Form of the answer
     #[arg(short = 'o', long, value_enum, default_value_t = Form::Text, value_name = "FORM", help_heading = "Output")]
@@ -77,7 +77,7 @@ impl Args {
 
 /// A report for a person.
 pub(super) fn in_words(report: &Report) -> String {
-    let count = |n: usize| human::count(n as i64);
+    let count = |n: usize| display::count(n as i64);
     let mut text = format!(
         "{} sends: {} acknowledged, {} failed, {} unknown\n{} records polled, {} in the final read\n",
         count(report.sends),

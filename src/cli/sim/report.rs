@@ -5,7 +5,7 @@ use std::fmt::Write as _;
 
 use serde::Serialize;
 
-use crate::human;
+use crate::display;
 use logbus_sim::SeedReport;
 
 /// The JSON document.
@@ -76,13 +76,13 @@ impl Totals {
     }
 
     pub fn in_words(&self) -> String {
-        let count = |n: u64| human::count(n as i64);
+        let count = |n: u64| display::count(n as i64);
         let mut text = format!(
             "{} seeds, {} faults, {} events in {} of simulated time\n",
             count(self.seeds),
             count(self.steps),
             count(self.events),
-            human::duration(std::time::Duration::from_secs(self.simulated_s as u64))
+            display::duration(std::time::Duration::from_secs(self.simulated_s as u64))
         );
         let mut told = |what: &str, line: String| {
             // Writing to a text does not fail.

@@ -2,8 +2,8 @@
 
 use std::path::PathBuf;
 
+use crate::display;
 use crate::error::{CliError, Exit};
-use crate::human;
 use crate::output::Listing;
 use crate::table::Table;
 use logbus_offline::storage;
@@ -29,17 +29,17 @@ impl Args {
             found.push(info?);
         }
         let names = || found.iter().map(|d| d.path.display().to_string()).collect();
-        self.output.print("storage", &found, names, |_| {
+        self.output.show("storage", &found, names, |_, style| {
             let mut table = Table::new(&["DIR", "STATE", ">NODE", "CLUSTER", "DIRECTORY ID", ">PARTITIONS", ">SIZE"]);
             for d in &found {
                 table.row([
                     d.path.display().to_string(),
                     if d.formatted { "formatted" } else { "not formatted" }.to_owned(),
-                    human::or_empty(d.node_id, |id| id.to_string()),
+                    display::or_empty(d.node_id, |id| id.to_string()),
                     d.cluster_id.clone().unwrap_or_default(),
                     d.directory_id.clone().unwrap_or_default(),
                     d.partitions.to_string(),
-                    human::size(d.bytes as i64),
+                    style.size(d.bytes as i64),
                 ]);
             }
             table

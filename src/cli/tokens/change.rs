@@ -5,8 +5,8 @@ use std::time::Duration;
 use super::{parse_principal, table};
 use crate::actions::Actions;
 use crate::connect::Connect;
+use crate::display;
 use crate::error::{CliError, Exit};
-use crate::human;
 use crate::output::Output;
 use logbus_model::base64_decode;
 use logbus_ops::tokens::{self, Principal, Token};
@@ -21,7 +21,7 @@ pub struct CreateArgs {
     #[arg(long = "renewer", value_name = "PRINCIPAL", value_parser = parse_principal)]
     renewers: Vec<Principal>,
     /// How long it lives at most; without it as long as the brokers let it
-    #[arg(long, value_name = "TIME", value_parser = human::parse_duration)]
+    #[arg(long, value_name = "TIME", value_parser = display::parse_duration)]
     max_life: Option<Duration>,
     /// Show for whom it would be, change nothing
     #[arg(long)]
@@ -39,7 +39,7 @@ pub struct RenewArgs {
     #[arg(value_parser = parse_hmac)]
     hmac: Hmac,
     /// For how long; without it as long as the brokers let it
-    #[arg(long = "for", value_name = "TIME", value_parser = human::parse_duration)]
+    #[arg(long = "for", value_name = "TIME", value_parser = display::parse_duration)]
     period: Option<Duration>,
     /// Show which token it is, change nothing
     #[arg(long)]
@@ -57,7 +57,7 @@ pub struct ExpireArgs {
     #[arg(value_parser = parse_hmac)]
     hmac: Hmac,
     /// After how long
-    #[arg(long = "after", value_name = "TIME", value_parser = human::parse_duration)]
+    #[arg(long = "after", value_name = "TIME", value_parser = display::parse_duration)]
     period: Option<Duration>,
     /// Show which token it is, change nothing
     #[arg(long)]
@@ -95,13 +95,18 @@ impl CreateArgs {
             actions.did(&owner, &format!("would make a token for {owner}"))?;
             return actions.finish("leave out --dry-run to make it");
         }
-        self.output.check(&[(); 0], |_| table(&[], true))?;
+        self.output.validate(&[(); 0], |_, style| table(&[], true, style))?;
         let (owner, renewers, life) = (self.owner, self.renewers, millis(self.max_life));
         let token = self
             .connect
             .run(|cluster| async move { tokens::create(&cluster, owner.as_ref(), &renewers, life).await })?;
         let found = [token];
-        self.output.print("tokens", &found, || vec![found[0].token_id.clone()], |_| table(&found, true))?;
+        self.output.show(
+            "tokens",
+            &found,
+            || vec![found[0].token_id.clone()],
+            |_, style| table(&found, true, style),
+        )?;
         Ok(Exit::Done)
     }
 }
@@ -116,7 +121,7 @@ impl RenewArgs {
         }
         let (Hmac { text, bytes }, period) = (self.hmac, millis(self.period));
         let expires = self.connect.run(|cluster| async move { tokens::renew(&cluster, &bytes, period).await })?;
-        actions.did_until(&text, expires, &format!("the token expires {}", human::time(expires)))?;
+        actions.did_until(&text, expires, &format!("the token expires {}", display::time(expires)))?;
         actions.finish("")
     }
 }
@@ -131,7 +136,7 @@ impl ExpireArgs {
         }
         let (Hmac { text, bytes }, period) = (self.hmac, millis(self.period));
         let expires = self.connect.run(|cluster| async move { tokens::expire(&cluster, &bytes, period).await })?;
-        actions.did_until(&text, expires, &format!("the token expires {}", human::time(expires)))?;
+        actions.did_until(&text, expires, &format!("the token expires {}", display::time(expires)))?;
         actions.finish("")
     }
 }

@@ -27,7 +27,7 @@ impl Args {
         let owners = self.owners;
         let found = self.connect.run(|cluster| async move { tokens::describe(&cluster, &owners).await })?;
         let names = || found.iter().map(|t| t.token_id.clone()).collect();
-        self.output.print("tokens", &found, names, |wide| table(&found, wide))?;
+        self.output.show("tokens", &found, names, |wide, style| table(&found, wide, style))?;
         Ok(Exit::Done)
     }
 }

@@ -5,10 +5,11 @@ use std::sync::Arc;
 
 use super::drain::DrainWatcher;
 use crate::brokers::throttle as rates;
+use crate::display;
 use crate::error::CliError;
 use crate::groups::{delete as group, reset_offsets, undo_hint};
-use crate::human;
 use crate::partitions::{carry_out, elect};
+use crate::style::Style;
 use crate::table::{Side, Table};
 use crate::topics::{delete as topic, refusal_of};
 use logbus_client::{At, Cluster};
@@ -142,7 +143,7 @@ async fn look_up(cluster: &Cluster, act: &Act, drain_rate: u64) -> Result<Found,
             let blocked = reset::movable(cluster, group).await.err();
             let is_free = blocked.is_none();
             says.extend(blocked.into_iter().flat_map(|error| CliError::from(error).lines()));
-            let table = Some(reset_offsets::table(&plan));
+            let table = Some(reset_offsets::table(&plan, Style::Human));
             Ok(Found { says, table, plan: (changes && is_free).then_some(Plan::Offsets(plan)) })
         }
         Act::DeleteGroup(name) => {
@@ -157,7 +158,7 @@ async fn look_up(cluster: &Cluster, act: &Act, drain_rate: u64) -> Result<Found,
             }
             let speed = format!("replication is throttled to {}/s per broker (top --throttle)", rate(drain_rate));
             let says = vec![carry_out::sum(&plan), speed];
-            Ok(Found { says, table: Some(carry_out::table(&plan)), plan: Some(Plan::Replicas(plan)) })
+            Ok(Found { says, table: Some(carry_out::table(&plan, Style::Human)), plan: Some(Plan::Replicas(plan)) })
         }
         Act::CancelMoves(partition) => {
             let moving = requests::moving(cluster, only(partition).as_ref()).await?;
@@ -168,7 +169,7 @@ async fn look_up(cluster: &Cluster, act: &Act, drain_rate: u64) -> Result<Found,
             };
             let mut table = Table::new(&["TOPIC", ">P", "REPLICAS", "ADDING", "REMOVING"]);
             for ((topic, partition), m) in &moving {
-                let [replicas, adding, removing] = [&m.replicas, &m.adding, &m.removing].map(|ids| human::ids(ids));
+                let [replicas, adding, removing] = [&m.replicas, &m.adding, &m.removing].map(|ids| display::ids(ids));
                 table.row([topic.clone(), partition.to_string(), replicas, adding, removing]);
             }
             let plan = (!moving.is_empty()).then_some(Plan::AsOrdered);
@@ -190,7 +191,7 @@ fn target(to: &ResetTo) -> Result<reset::ResetTo, CliError> {
         ResetTo::Earliest => reset::ResetTo::Earliest,
         ResetTo::Latest => reset::ResetTo::Latest,
         ResetTo::Time(text) => {
-            let time = human::parse_time(text, TimestampMs::now().0).map_err(CliError::usage)?;
+            let time = display::parse_time(text, TimestampMs::now().0).map_err(CliError::usage)?;
             reset::ResetTo::Time(TimestampMs(time))
         }
     })

@@ -58,7 +58,7 @@ impl Args {
         };
         let wanted: Vec<NewTopic> = self.names.iter().map(new).collect();
         let dry_run = self.dry_run;
-        self.output.check(&[(); 0], |_| table(&[]))?;
+        self.output.validate(&[(); 0], |_, _| table(&[]))?;
         let (outcomes, min_isr) = self
             .connect
             .run(|cluster| async move { topics::create_checking_min_isr(&cluster, &wanted, dry_run).await })?;
@@ -69,7 +69,7 @@ impl Args {
         });
         if !self.output.is_table() {
             let names = || outcomes.iter().filter(|o| o.result.is_ok()).map(|o| o.name.clone()).collect();
-            self.output.print("created-topics", &outcomes, names, |_| table(&outcomes))?;
+            self.output.show("created-topics", &outcomes, names, |_, _| table(&outcomes))?;
             return Ok(super::sum_up("create", &outcomes));
         }
         for outcome in &there {

@@ -2,8 +2,8 @@
 
 use crate::actions::Actions;
 use crate::connect::Connect;
+use crate::display;
 use crate::error::{CliError, Exit};
-use crate::human;
 use crate::output::Output;
 use logbus_model::{ErrorCode, SuggestedCommand};
 use logbus_ops::topics::ListedTopic;
@@ -76,8 +76,8 @@ impl Args {
 /// What would go with a topic.
 pub fn would_delete(topic: &ListedTopic) -> String {
     let ListedTopic { name, partitions, detail, .. } = topic;
-    let records = human::or_empty(detail.records, human::count);
-    let size = human::or_empty(detail.bytes, human::size);
+    let records = display::or_empty(detail.records, display::count);
+    let size = display::or_empty(detail.bytes, display::size);
     format!("would delete {name}: {partitions} partitions, {records} records, {size}")
 }
 

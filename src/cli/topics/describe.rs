@@ -5,10 +5,11 @@ use std::collections::BTreeMap;
 use serde::Serialize;
 
 use crate::connect::Connect;
+use crate::display;
 use crate::error::{CliError, Exit};
-use crate::human;
 use crate::output::Listing;
 use crate::partial_answer::PartialAnswer;
+use crate::style::Style;
 use crate::table::Table;
 use logbus_client::{Cluster, Isolation, OffsetAt, Topics};
 use logbus_ops::topics::{self, DescribedTopic, PartitionProblem, Problem};
@@ -88,7 +89,8 @@ impl Args {
     fn show(&self, (shown, refused): (Vec<Shown>, Vec<(String, Refusal)>)) -> Result<Exit, CliError> {
         let names = || shown.iter().map(|s| s.topic.name.clone()).collect();
         let pages = |wide| shown.iter().map(|s| page(s, wide)).collect::<Vec<_>>().join("\n");
-        self.output.pages("described-topics", &shown, names, pages, |wide| partitions(&shown, wide))?;
+        self.output
+            .show_pages("described-topics", &shown, names, pages, |wide, style| partitions(&shown, wide, style))?;
         Ok(report(shown.len(), &refused))
     }
 
@@ -98,7 +100,7 @@ impl Args {
             note!("no partition is in that state");
             return Ok(report(1, refused));
         }
-        self.output.print("partition-problems", &found, names, |_| {
+        self.output.show("partition-problems", &found, names, |_, _| {
             let mut table = Table::new(&["TOPIC", ">P", ">LEADER", "REPLICAS", "ISR", "OUT", ">MIN ISR", "OFFLINE"]);
             for p in &found {
                 let out: Vec<i32> =
@@ -106,12 +108,12 @@ impl Args {
                 table.row([
                     p.topic.clone(),
                     p.partition.partition.to_string(),
-                    human::or_empty(p.partition.leader, |id| id.to_string()),
-                    human::ids(&p.partition.replicas),
-                    human::ids(&p.partition.isr),
-                    human::ids(&out),
+                    display::or_empty(p.partition.leader, |id| id.to_string()),
+                    display::ids(&p.partition.replicas),
+                    display::ids(&p.partition.isr),
+                    display::ids(&out),
                     p.min_isr.to_string(),
-                    human::ids(&p.partition.offline),
+                    display::ids(&p.partition.offline),
                 ]);
             }
             table
@@ -191,14 +193,14 @@ fn page(shown: &Shown, wide: bool) -> String {
     }
     text.push('\n');
     // The head of the page names the topic.
-    let table = partitions(std::slice::from_ref(shown), wide);
+    let table = partitions(std::slice::from_ref(shown), wide, Style::Human);
     let columns: Vec<usize> = (1..table.headers().count()).collect();
     text.push_str(&table.with_columns(&columns).render());
     text.push_str(&under_replicated(topic));
     text
 }
 
-fn partitions(all: &[Shown], wide: bool) -> Table {
+fn partitions(all: &[Shown], wide: bool, style: Style) -> Table {
     let mut columns = vec!["TOPIC", ">P", ">LEADER", "REPLICAS", "ISR", "OUT", ">START", ">END", ">SIZE", ">EPOCH"];
     if wide {
         columns.extend(["ELR", "LAST KNOWN ELR", "OFFLINE"]);
@@ -211,19 +213,19 @@ fn partitions(all: &[Shown], wide: bool) -> Table {
         let mut row = vec![
             topic.name.clone(),
             p.partition.to_string(),
-            human::or_empty(p.leader, |id| id.to_string()),
-            human::ids(&p.replicas),
-            human::ids(&p.isr),
-            human::ids(&out),
-            human::or_empty(extent.start, human::grouped),
-            human::or_empty(extent.end, human::grouped),
-            human::or_empty(extent.bytes, human::size),
-            human::or_empty((p.leader_epoch >= 0).then_some(p.leader_epoch), |e| e.to_string()),
+            display::or_empty(p.leader, |id| id.to_string()),
+            display::ids(&p.replicas),
+            display::ids(&p.isr),
+            display::ids(&out),
+            display::or_empty(extent.start, |n| style.grouped(n)),
+            display::or_empty(extent.end, |n| style.grouped(n)),
+            display::or_empty(extent.bytes, |bytes| style.size(bytes)),
+            display::or_empty((p.leader_epoch >= 0).then_some(p.leader_epoch), |e| e.to_string()),
         ];
         if wide {
-            row.push(p.elr.as_deref().map_or_else(String::new, human::ids));
-            row.push(p.last_known_elr.as_deref().map_or_else(String::new, human::ids));
-            row.push(human::ids(&p.offline));
+            row.push(p.elr.as_deref().map_or_else(String::new, display::ids));
+            row.push(p.last_known_elr.as_deref().map_or_else(String::new, display::ids));
+            row.push(display::ids(&p.offline));
         }
         table.row(row);
     }
@@ -243,7 +245,7 @@ fn under_replicated(topic: &DescribedTopic) -> String {
         "{} of {} partitions are under-replicated: broker {} is out.   next: logbus brokers list\n",
         shrunk.count(),
         topic.partitions.len(),
-        human::ids(&out),
+        display::ids(&out),
     )
 }
 
@@ -253,10 +255,10 @@ fn retention(topic: &DescribedTopic) -> String {
         entry.value.as_deref()?.parse::<i64>().ok()
     };
     match (value("retention.ms"), value("retention.bytes").filter(|&bytes| bytes >= 0)) {
-        (None, None) => human::EMPTY.into(),
+        (None, None) => display::EMPTY.into(),
         (Some(..0), None) => "unlimited".into(),
-        (Some(ms @ 0..), None) => human::millis(ms),
-        (Some(ms @ 0..), Some(bytes)) => format!("{} or {} a partition", human::millis(ms), human::size(bytes)),
-        (_, Some(bytes)) => format!("{} a partition", human::size(bytes)),
+        (Some(ms @ 0..), None) => display::millis(ms),
+        (Some(ms @ 0..), Some(bytes)) => format!("{} or {} a partition", display::millis(ms), display::size(bytes)),
+        (_, Some(bytes)) => format!("{} a partition", display::size(bytes)),
     }
 }

@@ -1,10 +1,11 @@
 //! `logbus topics list`.
 
 use crate::connect::Connect;
+use crate::display;
 use crate::error::{CliError, Exit};
-use crate::human;
 use crate::output::Listing;
 use crate::partial_answer::PartialAnswer;
+use crate::style::Style;
 use crate::table::Table;
 use logbus_model::TimestampMs;
 use logbus_ops::topics::{self, ListedTopic};
@@ -32,7 +33,7 @@ impl Args {
         let (listed, evidence) = self.connect.run_proven("asking every broker", operation)?;
         let untold = PartialAnswer::of(&evidence);
         let names = || listed.iter().map(|t| t.name.clone()).collect();
-        self.output.print("topics", &listed, names, |wide| table(&listed, evidence.is_whole(), wide))?;
+        self.output.show("topics", &listed, names, |wide, style| table(&listed, evidence.is_whole(), wide, style))?;
         if listed.is_empty() && untold.is_empty() && self.output.is_table() {
             note!("no topics; next: logbus topics create NAME");
         }
@@ -50,7 +51,7 @@ fn state(topic: &ListedTopic, is_proven: bool) -> String {
     }
 }
 
-fn table(listed: &[ListedTopic], is_proven: bool, wide: bool) -> Table {
+fn table(listed: &[ListedTopic], is_proven: bool, wide: bool, style: Style) -> Table {
     let mut columns = vec!["TOPIC", ">PARTITIONS", ">RF", ">SIZE", ">RECORDS", "LAST RECORD", "STATE"];
     if wide {
         columns.push("ID");
@@ -62,9 +63,9 @@ fn table(listed: &[ListedTopic], is_proven: bool, wide: bool) -> Table {
             topic.name.clone(),
             topic.partitions.to_string(),
             topic.replication_factor.to_string(),
-            human::or_empty(topic.detail.bytes, human::size),
-            human::or_empty(topic.detail.records, human::count),
-            human::or_empty(topic.detail.last_record_ms, |ms| human::ago(ms, now)),
+            display::or_empty(topic.detail.bytes, |bytes| style.size(bytes)),
+            display::or_empty(topic.detail.records, |n| style.count(n)),
+            display::or_empty(topic.detail.last_record_ms, |ms| style.ago(ms, now)),
             state(topic, is_proven),
         ];
         if wide {

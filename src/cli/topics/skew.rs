@@ -3,9 +3,10 @@
 use std::time::Duration;
 
 use crate::connect::Connect;
+use crate::display;
 use crate::error::{CliError, Exit};
-use crate::human;
 use crate::output::Listing;
+use crate::style::Style;
 use crate::table::Table;
 use logbus_ops::topics::skew::{self, Skew};
 
@@ -20,7 +21,7 @@ pub struct Args {
     /// The topic
     topic: String,
     /// Over which time rates are measured
-    #[arg(long, value_name = "TIME", default_value = "10m", value_parser = human::parse_duration)]
+    #[arg(long, value_name = "TIME", default_value = "10m", value_parser = display::parse_duration)]
     window: Duration,
     /// How many of the last records to read for their keys; 0 reads none
     #[arg(long, value_name = "RECORDS", default_value_t = 10_000)]
@@ -48,7 +49,7 @@ impl Args {
         let skew =
             self.connect.run(|cluster| async move { skew::skew(&cluster, &topic, window, sample, keys).await })?;
         let names = || skew.partitions.iter().map(|p| format!("{}-{}", skew.topic, p.partition)).collect();
-        self.output.pages("skew", &skew, names, |_| page(&skew), |_| partitions(&skew))?;
+        self.output.show_pages("skew", &skew, names, |_| page(&skew), |_, style| partitions(&skew, style))?;
         if let Some(max) = self.max.filter(|max| skew.worst() > *max) {
             let error =
                 CliError::failed(format!("a partition of {} has {:.1} times its share", skew.topic, skew.worst()));
@@ -56,7 +57,7 @@ impl Args {
             return Err(error.with_exit(Exit::ConditionFails).with_hint(hint));
         }
         if !skew.untold.is_empty() {
-            let places = human::ids(&skew.untold);
+            let places = display::ids(&skew.untold);
             CliError::failed(format!("{}: partitions {places} do not tell what they hold", skew.topic))
                 .with_hint("`logbus topics describe --unavailable` shows partitions without leader, and who has them")
                 .print();
@@ -67,33 +68,33 @@ impl Args {
 }
 
 fn page(skew: &Skew) -> String {
-    let mut text = partitions(skew).render();
+    let mut text = partitions(skew, Style::Human).render();
     if !skew.keys.is_empty() {
         let mut table = Table::new(&["KEY", ">P", ">RECORDS", ">%"]);
         for key in &skew.keys {
             table.row([
                 key.key.as_deref().map_or_else(|| "(none)".to_owned(), |key| key.chars().take(60).collect()),
                 key.partition.to_string(),
-                human::grouped(i64::try_from(key.records).unwrap_or(i64::MAX)),
+                display::grouped(i64::try_from(key.records).unwrap_or(i64::MAX)),
                 format!("{:.1}", key.records as f64 * 100.0 / skew.sampled.max(1) as f64),
             ]);
         }
-        let sampled = human::grouped(i64::try_from(skew.sampled).unwrap_or(i64::MAX));
+        let sampled = display::grouped(i64::try_from(skew.sampled).unwrap_or(i64::MAX));
         text.push_str(&format!("\nkeys of the last {sampled} records\n{}", table.render()));
     }
     text
 }
 
-fn partitions(skew: &Skew) -> Table {
+fn partitions(skew: &Skew, style: Style) -> Table {
     let mut table = Table::new(&[">P", ">LEADER", ">RECORDS", ">OF MEAN", ">SIZE", ">IN/S", ">IN OF MEAN"]);
     for share in &skew.partitions {
         table.row([
             share.partition.to_string(),
-            human::or_empty(share.leader, |id| id.to_string()),
-            human::count(share.records),
+            display::or_empty(share.leader, |id| id.to_string()),
+            style.count(share.records),
             format!("{:.2}", share.of_mean),
-            human::or_empty(share.bytes, human::size),
-            human::rate(share.rate),
+            display::or_empty(share.bytes, |bytes| style.size(bytes)),
+            style.rate(share.rate),
             format!("{:.2}", share.rate_of_mean),
         ]);
     }

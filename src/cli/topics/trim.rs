@@ -1,9 +1,10 @@
 //! `logbus topics trim`.
 
 use crate::connect::Connect;
+use crate::display;
 use crate::error::{CliError, Exit};
-use crate::human;
 use crate::output::{Output, say};
+use crate::style::Style;
 use crate::table::Table;
 use logbus_model::TimestampMs;
 use logbus_ops::records::{self, Trim, TrimTo};
@@ -39,7 +40,7 @@ pub struct Args {
 }
 
 fn parse_time(text: &str) -> Result<TimestampMs, String> {
-    human::parse_time(text, TimestampMs::now().0).map(TimestampMs)
+    display::parse_time(text, TimestampMs::now().0).map(TimestampMs)
 }
 
 impl Args {
@@ -49,7 +50,7 @@ impl Args {
             (_, Some(time)) => TrimTo::Time(time),
             _ => TrimTo::End,
         };
-        self.output.check(&[(); 0], |_| table(&[]))?;
+        self.output.validate(&[(); 0], |_, style| table(&[], style))?;
         let (topic, execute) = (self.topic, self.yes);
         let partitions = (!self.partitions.is_empty()).then_some(self.partitions);
         let trims = self.connect.run(|cluster| async move {
@@ -57,7 +58,7 @@ impl Args {
             if execute { records::trim(&cluster, plan).await } else { Ok(plan) }
         })?;
         let names = || trims.iter().map(|t| format!("{}-{}", t.topic, t.partition)).collect();
-        self.output.print("trim", &trims, names, |_| table(&trims))?;
+        self.output.show("trim", &trims, names, |_, style| table(&trims, style))?;
         let mut refused = 0;
         for trim in &trims {
             if let Some(code) = trim.error {
@@ -69,7 +70,7 @@ impl Args {
             let records = trims.iter().map(Trim::records).sum();
             say(&format!(
                 "would delete {} records in {} partitions. Nothing was changed: add --yes to delete.\n",
-                human::grouped(records),
+                display::grouped(records),
                 trims.iter().filter(|t| t.records() > 0).count()
             ))?;
         }
@@ -81,16 +82,16 @@ impl Args {
     }
 }
 
-fn table(trims: &[Trim]) -> Table {
+fn table(trims: &[Trim], style: Style) -> Table {
     let mut table = Table::new(&["TOPIC", ">P", ">START", ">END", ">NEW START", ">RECORDS"]);
     for t in trims {
         table.row([
             t.topic.clone(),
             t.partition.to_string(),
-            human::grouped(t.start),
-            human::grouped(t.end),
-            human::grouped(t.to),
-            human::grouped(t.records()),
+            style.grouped(t.start),
+            style.grouped(t.end),
+            style.grouped(t.to),
+            style.grouped(t.records()),
         ]);
     }
     table

@@ -2,14 +2,14 @@
 
 use crate::actions::Actions;
 use crate::connect::Connect;
+use crate::display;
 use crate::error::{CliError, Exit};
-use crate::human;
 use crate::output::Output;
 use logbus_cli_common::terminal::cell;
 use logbus_client::{At, ClientError, Cluster};
 use logbus_model::{ErrorCode, TimestampMs};
+use logbus_ops::Result;
 use logbus_ops::transactions::{self, AbortSpec, Described, Owner};
-use logbus_ops::{OpsError, Result};
 
 /// End an open transaction; shows it, needs --yes to change anything
 ///
@@ -151,8 +151,8 @@ fn consequences(t: &Described, now_ms: i64) -> Vec<String> {
     let mut lines = Vec::new();
     match t.state.as_str() {
         "Ongoing" => {
-            let age = human::or_empty(t.started_ms, |started| human::millis((now_ms - started).max(0)));
-            let timeout = human::millis(i64::from(t.timeout_ms));
+            let age = display::or_empty(t.started_ms, |started| display::millis((now_ms - started).max(0)));
+            let timeout = display::millis(i64::from(t.timeout_ms));
             let named = t.partitions.iter().take(NAMED).map(|(topic, partition)| format!("{topic}-{partition}"));
             let mut partitions = named.collect::<Vec<_>>().join(", ");
             if t.partitions.len() > NAMED {

@@ -1,9 +1,10 @@
 //! `logbus transactions describe`.
 
 use crate::connect::{Connect, block_on};
+use crate::display;
 use crate::error::{CliError, Exit};
-use crate::human;
 use crate::output::Listing;
+use crate::style::Style;
 use crate::table::Table;
 use logbus_model::TimestampMs;
 use logbus_ops::transactions::{self, Described};
@@ -45,7 +46,7 @@ impl Args {
         }
         let names = || found.iter().map(|t| t.transactional_id.clone()).collect();
         if !found.is_empty() || !self.output.is_table() {
-            self.output.print("transactions", &found, names, |_| table(&found))?;
+            self.output.show("transactions", &found, names, |_, style| table(&found, style))?;
         }
         Ok(match found.len() {
             n if n == self.ids.len() => Exit::Done,
@@ -55,7 +56,7 @@ impl Args {
     }
 }
 
-fn table(found: &[Described]) -> Table {
+fn table(found: &[Described], style: Style) -> Table {
     let now = TimestampMs::now().0;
     let mut table = Table::new(&[
         "TRANSACTIONAL ID",
@@ -75,8 +76,8 @@ fn table(found: &[Described]) -> Table {
             t.producer_id.to_string(),
             t.producer_epoch.to_string(),
             t.coordinator.to_string(),
-            human::millis(i64::from(t.timeout_ms)),
-            human::or_empty(t.started_ms, |start| human::millis(now - start)),
+            style.millis(i64::from(t.timeout_ms)),
+            display::or_empty(t.started_ms, |start| style.millis(now - start)),
             partitions.join(","),
         ]);
     }

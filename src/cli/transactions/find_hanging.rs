@@ -3,9 +3,10 @@
 use std::time::Duration;
 
 use crate::connect::Connect;
+use crate::display;
 use crate::error::{CliError, Exit};
-use crate::human;
 use crate::output::{Listing, say};
+use crate::style::Style;
 use crate::table::Table;
 use logbus_model::{SuggestedCommand, TimestampMs};
 use logbus_ops::transactions::{self, Hanging, Search};
@@ -20,7 +21,7 @@ pub struct Args {
     #[arg(long, value_name = "ID")]
     broker: Option<i32>,
     /// How long a transaction may be open, as the longest transaction.timeout.ms of the producers
-    #[arg(long, value_name = "TIME", default_value = "15m", value_parser = human::parse_duration)]
+    #[arg(long, value_name = "TIME", default_value = "15m", value_parser = display::parse_duration)]
     older_than: Duration,
     #[command(flatten)]
     connect: Connect,
@@ -56,7 +57,7 @@ impl Args {
             return Ok(Exit::Done);
         }
         let names = || found.iter().map(|h| format!("{}:{}", h.topic, h.partition)).collect();
-        self.output.print("hanging_transactions", &found, names, |_| table(&found, now))?;
+        self.output.show("hanging_transactions", &found, names, |_, style| table(&found, now, style))?;
         if let Some(h) = found.first().filter(|_| self.output.is_table()) {
             let start = h.producer.transaction_start.unwrap_or_default();
             let abort = SuggestedCommand::new("transactions abort").arg(format!("{}:{}", h.topic, h.partition));
@@ -66,17 +67,17 @@ impl Args {
     }
 }
 
-fn table(found: &[Hanging], now: i64) -> Table {
+fn table(found: &[Hanging], now: i64, style: Style) -> Table {
     let mut table = Table::new(&["TOPIC", ">P", ">START", ">PRODUCER", ">EPOCH", "LAST RECORD", ">OPEN FOR"]);
     for Hanging { topic, partition, producer: p } in found {
         table.row([
             topic.clone(),
             partition.to_string(),
-            human::or_empty(p.transaction_start, human::grouped),
+            display::or_empty(p.transaction_start, |n| style.grouped(n)),
             p.producer_id.to_string(),
             p.producer_epoch.to_string(),
-            human::time(p.last_timestamp_ms),
-            human::since(p.last_timestamp_ms, now),
+            style.time(p.last_timestamp_ms),
+            style.since(p.last_timestamp_ms, now),
         ]);
     }
     table

@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use crate::connect::Connect;
+use crate::display;
 use crate::error::{CliError, Exit};
-use crate::human;
 use crate::output::Listing;
 use crate::table::Table;
 use logbus_model::SortRows as _;
@@ -17,7 +17,7 @@ pub struct Args {
     #[arg(long = "state", value_name = "STATE", value_delimiter = ',')]
     states: Vec<String>,
     /// Only those whose transaction is open for longer than this
-    #[arg(long, value_name = "TIME", value_parser = human::parse_duration)]
+    #[arg(long, value_name = "TIME", value_parser = display::parse_duration)]
     longer_than: Option<Duration>,
     /// List only transactional ids that match this regular expression (RE2 syntax)
     #[arg(long, value_name = "REGEX")]
@@ -44,7 +44,7 @@ impl Args {
             self.connect.run(|cluster| async move { transactions::list(&cluster, &filter).await })?;
         listed.sort_rows_by(|a, b| a.transactional_id.cmp(&b.transactional_id));
         let names = || listed.iter().map(|t| t.transactional_id.clone()).collect();
-        self.output.print("transactions", &listed, names, |_| {
+        self.output.show("transactions", &listed, names, |_, _| {
             let mut table = Table::new(&["TRANSACTIONAL ID", "STATE", ">PRODUCER", ">COORDINATOR"]);
             for t in &listed {
                 table.row([

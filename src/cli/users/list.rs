@@ -58,7 +58,7 @@ impl Args {
         }
         if !rows.is_empty() || !self.output.is_table() {
             let names = || rows.iter().map(|row| row.user.clone()).collect();
-            self.output.print("users", &rows, names, |_| table(&rows))?;
+            self.output.show("users", &rows, names, |_, _| table(&rows))?;
         }
         Ok(match (refused, rows.len()) {
             (0, _) => Exit::Done,

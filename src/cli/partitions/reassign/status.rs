@@ -6,10 +6,11 @@ use std::time::{Duration, Instant};
 use serde::Serialize;
 
 use crate::connect::Connect;
+use crate::display;
 use crate::error::{CliError, Exit};
-use crate::human;
 use crate::output::{Listing, say};
 use crate::partitions::carry_out;
+use crate::style::Style;
 use crate::table::Table;
 use logbus_client::Cluster;
 use logbus_ops::Result as OpsResult;
@@ -25,7 +26,7 @@ pub struct Args {
     #[arg(value_name = "UNDO")]
     undo: Option<PathBuf>,
     /// How long to measure the rate; throttled copies come in bursts
-    #[arg(long, value_name = "TIME", default_value = "3s", value_parser = human::parse_duration)]
+    #[arg(long, value_name = "TIME", default_value = "3s", value_parser = display::parse_duration)]
     sample: Duration,
     /// Leave the throttle as it is
     #[arg(long)]
@@ -69,13 +70,13 @@ impl Args {
             return Ok(Exit::Done);
         }
         let names = || progress.partitions.iter().map(|p| format!("{}-{}", p.topic, p.partition)).collect();
-        self.output.print("reassignments", &shown, names, |_| table(&progress))?;
+        self.output.show("reassignments", &shown, names, |_, style| table(&progress, style))?;
         if self.output.is_table() {
             let time =
-                left.map_or_else(|| "no end in sight".to_owned(), |left| format!("{} left", human::duration(left)));
-            let bytes = |n: u64| human::size(i64::try_from(n).unwrap_or(i64::MAX));
+                left.map_or_else(|| "no end in sight".to_owned(), |left| format!("{} left", display::duration(left)));
+            let bytes = |n: u64| display::size(i64::try_from(n).unwrap_or(i64::MAX));
             let (done, total) = (bytes(shown.done_bytes), bytes(shown.total_bytes));
-            say(&format!("{done} of {total}, {}/s, {time}\n", human::size(rate as i64)))?;
+            say(&format!("{done} of {total}, {}/s, {time}\n", display::size(rate as i64)))?;
         }
         Ok(Exit::Done)
     }
@@ -99,17 +100,17 @@ async fn look(
     Ok((second, rate, cleared))
 }
 
-fn table(progress: &Progress) -> Table {
+fn table(progress: &Progress, style: Style) -> Table {
     let mut table = Table::new(&["TOPIC", ">P", "REPLICAS", "ADDING", "REMOVING", ">DONE", ">OF", ">%"]);
-    let bytes = |n: u64| human::size(i64::try_from(n).unwrap_or(i64::MAX));
+    let bytes = |n: u64| style.size(i64::try_from(n).unwrap_or(i64::MAX));
     for p in &progress.partitions {
         let percent = (p.done_bytes * 100).checked_div(p.total_bytes).map_or_else(String::new, |n| n.to_string());
         table.row([
             p.topic.clone(),
             p.partition.to_string(),
-            human::ids(&p.replicas),
-            human::ids(&p.adding),
-            human::ids(&p.removing),
+            display::ids(&p.replicas),
+            display::ids(&p.adding),
+            display::ids(&p.removing),
             bytes(p.done_bytes),
             bytes(p.total_bytes),
             percent,

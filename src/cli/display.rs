@@ -1,139 +1,47 @@
-//! Numbers, sizes, times and durations as people read and write them.
-
-use std::cell::Cell;
-use std::time::Duration;
+//! Parses and formats numbers, sizes, times and durations for people.
 
 use jiff::Timestamp;
 
+use logbus_model::format;
+pub use logbus_model::format::{duration, millis};
 use logbus_ops::times::far;
 pub use logbus_ops::times::{parse_duration, parse_time, rfc3339};
 
-/// Stands where there is nothing to show.
+/// The placeholder for a missing value.
 pub const EMPTY: &str = "-";
 
-thread_local! {
-    static EXACT: Cell<bool> = const { Cell::new(false) };
-}
-
-/// Makes rows for a program: whole numbers, bytes, seconds, RFC 3339 times, and nothing where there is nothing.
-pub fn exactly<T>(make: impl FnOnce() -> T) -> T {
-    EXACT.set(true);
-    let made = make();
-    EXACT.set(false);
-    made
-}
-
-/// Whether rows are being made for a program.
-pub fn is_exact() -> bool {
-    EXACT.get()
-}
-
-fn empty() -> String {
-    if is_exact() { String::new() } else { EMPTY.into() }
-}
-
-/// `12400` as `12,400`, millions and up as `8.1 M`.
+/// Formats a count: `12,400`, or `61.2 M` from ten million up.
 pub fn count(n: i64) -> String {
-    let magnitude = n.unsigned_abs();
-    if is_exact() {
-        n.to_string()
-    } else if magnitude >= 1_000_000_000 {
-        scaled(n, 1e9, " G")
-    } else if magnitude >= 10_000_000 {
-        scaled(n, 1e6, " M")
-    } else {
-        grouped(n)
-    }
+    if n.unsigned_abs() >= 10_000_000 { format::abbreviated(n as f64) } else { grouped(n) }
 }
 
-fn scaled(n: i64, unit: f64, suffix: &str) -> String {
-    format!("{:.1}{suffix}", n as f64 / unit)
-}
-
-/// `1200331` as `1,200,331`: for offsets, which are to be read whole.
+/// Formats a number in full, as offsets must be: `1,200,331`.
 pub fn grouped(n: i64) -> String {
-    if is_exact() {
-        return n.to_string();
-    }
-    let digits = n.unsigned_abs().to_string();
-    let mut text = String::with_capacity(digits.len() * 4 / 3 + 1);
-    if n < 0 {
-        text.push('-');
-    }
-    for (i, digit) in digits.chars().enumerate() {
-        if i > 0 && (digits.len() - i).is_multiple_of(3) {
-            text.push(',');
-        }
-        text.push(digit);
-    }
-    text
+    format::grouped(n)
 }
 
-/// A rate a second: `850`, `2.1 k`, `9.0 M`.
+/// Formats a rate per second: `3.2`, `850`, `2.1 k`.
 pub fn rate(per_second: f64) -> String {
     match per_second {
-        r if is_exact() && r.is_finite() => format!("{r:.3}"),
-        r if !r.is_finite() || r < 0.05 => empty(),
-        r if r < 10.0 => format!("{r:.1}"),
-        r if r < 1_000.0 => format!("{r:.0}"),
-        r if r < 1_000_000.0 => format!("{:.1} k", r / 1e3),
-        r => format!("{:.1} M", r / 1e6),
+        rate if !rate.is_finite() || rate < 0.05 => EMPTY.into(),
+        rate if rate < 10.0 => format!("{rate:.1}"),
+        rate => format::abbreviated(rate),
     }
 }
 
-/// Bytes: `812 B`, `31.0 MiB`, `1.2 GiB`.
+/// Formats bytes: `812 B`, `31.0 MiB`.
 pub fn size(bytes: i64) -> String {
-    if is_exact() {
-        return bytes.to_string();
-    }
-    const UNITS: [&str; 6] = ["B", "KiB", "MiB", "GiB", "TiB", "PiB"];
-    let mut value = bytes as f64;
-    let mut unit = 0;
-    while value.abs() >= 1024.0 && unit + 1 < UNITS.len() {
-        value /= 1024.0;
-        unit += 1;
-    }
-    if unit == 0 { format!("{bytes} B") } else { format!("{value:.1} {}", UNITS[unit]) }
-}
-
-/// A duration in its two largest units: `9s`, `3m12s`, `2h05m`, `7d`, `350ms`.
-pub fn duration(time: Duration) -> String {
-    if is_exact() {
-        return format!("{:.3}", time.as_secs_f64());
-    }
-    let s = time.as_secs();
-    let two = |big: u64, unit: &str, small: u64, rest: &str| {
-        if small == 0 { format!("{big}{unit}") } else { format!("{big}{unit}{small:02}{rest}") }
-    };
-    match s {
-        0 if time.subsec_millis() == 0 => "0s".into(),
-        0 => format!("{}ms", time.subsec_millis()),
-        1..60 => format!("{s}s"),
-        60..3600 => two(s / 60, "m", s % 60, "s"),
-        3600..86400 => two(s / 3600, "h", s % 3600 / 60, "m"),
-        _ => two(s / 86400, "d", s % 86400 / 3600, "h"),
-    }
-}
-
-/// Milliseconds as a duration; what is negative counts as none.
-pub fn millis(ms: i64) -> String {
-    duration(Duration::from_millis(ms.max(0) as u64))
+    format::size(bytes)
 }
 
 /// A point in time for a table: `2026-11-22 02:14:07Z`.
 pub fn time(ms: i64) -> String {
-    if is_exact() {
-        return rfc3339(ms);
-    }
     Timestamp::from_millisecond(ms)
         .map_or_else(|_| far(ms, ' ', false), |t| t.strftime("%Y-%m-%d %H:%M:%SZ").to_string())
 }
 
 /// A point in time with milliseconds, for a table.
 pub fn time_millis(ms: i64) -> String {
-    if is_exact() {
-        return rfc3339(ms);
-    }
     Timestamp::from_millisecond(ms)
         .map_or_else(|_| far(ms, ' ', true), |t| t.strftime("%Y-%m-%d %H:%M:%S.%3fZ").to_string())
 }
@@ -141,7 +49,6 @@ pub fn time_millis(ms: i64) -> String {
 /// How long ago a time was, or when it will be: `now`, `4m ago`, `in 3h`. Clocks that differ by a few seconds do not count.
 pub fn ago(ms: i64, now: i64) -> String {
     match now.saturating_sub(ms) {
-        _ if is_exact() => rfc3339(ms),
         -10_000..2_000 => "now".into(),
         gone @ 2_000.. => format!("{} ago", roughly(gone)),
         left => format!("in {}", roughly(left.saturating_neg())),
@@ -152,7 +59,6 @@ pub fn ago(ms: i64, now: i64) -> String {
 pub fn since(ms: i64, now: i64) -> String {
     match now.saturating_sub(ms) {
         gone @ -10_000.. => millis(gone),
-        left if is_exact() => format!("{:.3}", left as f64 / 1e3),
         left => format!("in {}", roughly(left.saturating_neg())),
     }
 }
@@ -170,12 +76,12 @@ fn roughly(ms: i64) -> String {
 
 /// `Some` as text, `-` otherwise.
 pub fn or_empty<T>(value: Option<T>, show: impl FnOnce(T) -> String) -> String {
-    value.map_or_else(empty, show)
+    value.map_or_else(|| EMPTY.into(), show)
 }
 
 /// A list of ids: `1,2,3`, or `-`.
 pub fn ids(ids: &[i32]) -> String {
-    if ids.is_empty() { empty() } else { ids.iter().map(i32::to_string).collect::<Vec<_>>().join(",") }
+    if ids.is_empty() { EMPTY.into() } else { ids.iter().map(i32::to_string).collect::<Vec<_>>().join(",") }
 }
 
 /// Reads `16384`, `16KiB`, `10MB`, `1.5GiB`: powers of 1024 with `i`, of 1000 without.
@@ -214,14 +120,7 @@ mod tests {
     }
 
     #[test]
-    fn sizes_go_by_1024_and_say_so() {
-        assert_eq!([size(812), size(32_505_856), size(1_288_490_189)], ["812 B", "31.0 MiB", "1.2 GiB"]);
-    }
-
-    #[test]
-    fn durations_show_two_units() {
-        let texts: Vec<_> = [0, 350, 9_000, 192_000, 7_500_000, 604_800_000].map(millis).into();
-        assert_eq!(texts, ["0s", "350ms", "9s", "3m12s", "2h05m", "7d"]);
+    fn ages_show_one_unit() {
         assert_eq!(ago(0, 245_000), "4m ago");
         assert_eq!(ago(1_000, 1_500), "now");
     }
