@@ -1,5 +1,5 @@
-//! What a command changes, or would change: sentences for a person, and for programs the document `actions`, whose
-//! fields are those of the Kafka-named tools.
+//! Reports the changes that a command makes or would make: as sentences for people, or as the `actions` document for
+//! programs. The document has the same fields as in the Kafka-named tools.
 
 use serde::Serialize;
 
@@ -8,37 +8,37 @@ use super::output::{Output, say};
 use super::table::Table;
 use logbus_cli_common::terminal::cell;
 
-/// What became of one thing.
+/// The outcome for one resource.
 #[derive(Debug, Serialize)]
 struct Action {
     action: String,
     resource: &'static str,
     name: String,
     done: bool,
-    /// Of a token, in milliseconds since 1970.
+    /// Expiry time of a delegation token, in milliseconds since the epoch.
     #[serde(skip_serializing_if = "Option::is_none")]
     expires_ms: Option<i64>,
     #[serde(skip_serializing_if = "Option::is_none")]
     error: Option<String>,
-    /// Further fields of one kind of action.
+    /// Extra fields that are specific to the action.
     #[serde(flatten)]
     details: serde_json::Map<String, serde_json::Value>,
 }
 
-/// Tells one after the other, and sums up.
+/// Reports each action as it happens, and derives the exit code from all of them.
 #[derive(Debug)]
 pub struct Actions<'a> {
     output: &'a Output,
-    /// `delete`.
+    /// The verb, such as `delete`.
     action: String,
-    /// `topic`.
+    /// The resource type, such as `topic`.
     resource: &'static str,
     dry_run: bool,
     told: Vec<Action>,
 }
 
 impl<'a> Actions<'a> {
-    /// Before anything is changed: it refuses a form that could not tell. A dry run is one that changes nothing.
+    /// Creates a reporter. Call it before making any change, because it rejects invalid output options.
     pub fn new(
         output: &'a Output,
         action: &str,
@@ -67,12 +67,12 @@ impl<'a> Actions<'a> {
         });
     }
 
-    /// Says something to a person.
+    /// Prints a sentence, unless the output is meant for a program.
     pub fn say(&self, sentence: &str) -> Result<(), CliError> {
         if self.is_for_a_person() { say(&format!("{}\n", cell(sentence))) } else { Ok(()) }
     }
 
-    /// It is done, or would be, as the sentence says.
+    /// Records that the action succeeded (or would, in a dry run) and prints `sentence`.
     pub fn did(&mut self, name: &str, sentence: &str) -> Result<(), CliError> {
         self.tell(name, None, None);
         self.say(sentence)
@@ -85,31 +85,32 @@ impl<'a> Actions<'a> {
         }
     }
 
-    /// It is done, and holds until then.
+    /// Like [`Self::succeeded`], for a result that expires at `expires_ms`.
     pub fn did_until(&mut self, name: &str, expires_ms: i64, sentence: &str) -> Result<(), CliError> {
         self.tell(name, Some(expires_ms), None);
         self.say(sentence)
     }
 
-    /// All of these are done, or would be, as one sentence says.
+    /// Records success for several resources without printing anything.
     pub fn did_all(&mut self, resource: &'static str, names: impl IntoIterator<Item = String>) {
         let usual = std::mem::replace(&mut self.resource, resource);
         names.into_iter().for_each(|name| self.tell(&name, None, None));
         self.resource = usual;
     }
 
-    /// What is told was begun, and goes on by itself.
+    /// Marks the following actions as started rather than finished: they continue in the background.
     pub fn only_begun(&mut self) {
         self.action = format!("begin to {}", self.action);
     }
 
-    /// It is refused, or would be.
+    /// Records that the action failed (or would, in a dry run) and prints the error.
     pub fn refused(&mut self, name: &str, error: &CliError) {
         self.tell(name, None, Some(error.to_string()));
         error.print();
     }
 
-    /// Ends the answer; `way` is how a dry run becomes a real one, `add --yes to delete`.
+    /// Completes the output. `apply_hint` explains how to turn a dry run into a real one, such as `add --yes to
+    /// delete`.
     pub fn finish(self, way: &str) -> Result<Exit, CliError> {
         let refused = self.told.iter().filter(|told| !told.done).count();
         let exit = match refused {

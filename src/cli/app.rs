@@ -1,6 +1,6 @@
-//! The command table, and the way from words to an exit code.
+//! The top-level command definition and the entry point.
 //!
-//! The table of commands has those that are made from it: completion and manual.
+//! Shell completions and man pages are generated from this definition.
 
 use std::ffi::OsString;
 use std::process::ExitCode;
@@ -20,17 +20,17 @@ use super::{
 const START: &str = "\
 logbus: a Kafka-compatible broker and the operator's toolbox, in one binary
 
-  logbus broker                          start a broker here, on 127.0.0.1:9092
-  logbus topics create clicks            make a topic
-  logbus produce clicks < events.jsonl   send lines
-  logbus consume clicks --from-beginning read them
-  logbus lag                             who is behind, by how much, until when
-  logbus topics describe clicks          where it is, what is wrong with it
+  logbus broker                          start a broker on 127.0.0.1:9092
+  logbus topics create clicks            create a topic
+  logbus produce clicks < events.jsonl   produce one record per line
+  logbus consume clicks --from-beginning read the records
+  logbus lag                             show consumer lag
+  logbus topics describe clicks          show partitions, replicas and configs
 
 `logbus --help` lists every command, `logbus COMMAND --help` explains one.
 ";
 
-/// A Kafka-compatible broker, its admin daemon, and the operator's toolbox for any Kafka cluster.
+/// A Kafka-compatible broker, admin daemon and toolbox for any Kafka cluster
 #[derive(Debug, Parser)]
 #[command(name = "logbus", version, propagate_version = true, max_term_width = 110)]
 #[command(subcommand_required = false, arg_required_else_help = false)]
@@ -41,113 +41,113 @@ pub struct Cli {
 
 #[derive(Debug, Subcommand)]
 enum Command {
-    /// Start a broker here
+    /// Start a broker
     Broker(broker::Broker),
-    /// Describe a cluster; run one of several nodes on this machine
+    /// Describe a cluster, or run a local multi-node cluster
     #[command(subcommand)]
     Cluster(cluster::Verb),
-    /// List, describe, create, alter and delete topics
+    /// Manage topics
     #[command(subcommand)]
     Topics(topics::Verb),
-    /// Send lines as records
+    /// Produce records from the lines of stdin or a file
     Produce(produce::Args),
-    /// Read records
+    /// Consume records from a topic
     Consume(consume::Args),
-    /// Copy records of a topic into another one, of this cluster or of another
+    /// Copy records to another topic or cluster
     Copy(copy::CopyArgs),
-    /// Send records of a dead-letter topic back to where they came from
+    /// Send dead-letter records back to their original topics
     Redrive(copy::RedriveArgs),
-    /// List and describe consumer groups, move where they stand, delete them
+    /// Manage consumer groups and their offsets
     #[command(subcommand)]
     Groups(groups::Verb),
-    /// Show who is behind, by how much, and until when
+    /// Show consumer lag and the estimated time to catch up
     Lag(lag::Args),
-    /// Write down what a cluster has, as a file that `plan` and `apply` read
+    /// Export the cluster's resources as a manifest
     Export(manifest::ExportArgs),
-    /// Show how a cluster differs from a file; exit code 5 if it does
+    /// Compare the cluster with a manifest; exit code 5 if they differ
     Plan(manifest::PlanArgs),
-    /// Make a cluster as a file says
+    /// Apply a manifest to the cluster
     Apply(manifest::ApplyArgs),
-    /// Say whether the cluster is well; exit code 5 if not
+    /// Check cluster health; exit code 5 if a check fails
     Health(health::Args),
-    /// Wait until the cluster, a topic or a group is as it should be
+    /// Wait for a condition; exit code 5 on timeout
     Wait(wait::Args),
-    /// Watch the cluster live
+    /// Show a live dashboard of the cluster
     Top(top::Args),
-    /// Look up the ends of partitions, and offsets by time
+    /// Look up partition offsets
     #[command(subcommand)]
     Offsets(offsets::Verb),
-    /// Read and change settings of topics, brokers, loggers, groups and client metrics
+    /// Manage topic, broker, logger, group and client metrics configs
     #[command(subcommand)]
     Configs(configs::Verb),
-    /// List, describe and change quotas of users, clients and addresses
+    /// Manage user, client and IP quotas
     #[command(subcommand)]
     Quotas(quotas::Verb),
-    /// List who may log in by SCRAM, give and take passwords
+    /// Manage SCRAM credentials
     #[command(subcommand)]
     Users(users::Verb),
-    /// List and describe brokers, drain, even out and throttle them, ask whether one can be restarted
+    /// Inspect, drain, rebalance and throttle brokers
     #[command(subcommand)]
     Brokers(brokers::Verb),
-    /// Show log directories and what is in them
+    /// Show log directories and their replicas
     #[command(subcommand)]
     LogDirs(log_dirs::Verb),
-    /// Read the metrics of a logbus broker, list the subscriptions of clients
+    /// Show broker metrics and client metrics subscriptions
     #[command(subcommand)]
     Metrics(metrics::Verb),
-    /// Show and change who may do what
+    /// Manage ACLs
     #[command(subcommand)]
     Acls(acls::Verb),
-    /// Make, list, renew and expire delegation tokens
+    /// Manage delegation tokens
     #[command(subcommand)]
     Tokens(tokens::Verb),
-    /// Move partitions between brokers, elect their leaders
+    /// Reassign partitions and elect leaders
     #[command(subcommand)]
     Partitions(partitions::Verb),
-    /// List and describe transactions, find those that hang, end them
+    /// Inspect transactions, find hanging ones and abort them
     #[command(subcommand)]
     Transactions(transactions::Verb),
-    /// Say why something is as it is, and which command changes it
+    /// Explain a stuck last stable offset or a throttled client
     #[command(subcommand)]
     Explain(explain::Verb),
-    /// Show the producers that partitions remember
+    /// Show the active producers of partitions
     #[command(subcommand)]
     Producers(producers::Verb),
-    /// Show what nobody uses any more, and what topics need of disks and networks
+    /// Report unused topics and groups, and capacity needs
     #[command(subcommand)]
     Report(report::Verb),
-    /// Show which replicas are not in sync, how far behind, and why
+    /// Show out-of-sync replicas, their lag and the cause
     Isr(isr::Args),
-    /// Describe the metadata quorum, add and remove voters
+    /// Describe the metadata quorum, and add or remove voters
     #[command(subcommand)]
     Quorum(quorum::Verb),
-    /// Show and change the cluster's features
+    /// Describe, upgrade and downgrade feature versions
     #[command(subcommand)]
     Features(features::Verb),
-    /// Say step by step whether and how a cluster is reached, and what is wrong
+    /// Diagnose connection and configuration problems
     Doctor(doctor::Args),
-    /// Keep ways to reach clusters under names, with what they forbid
+    /// Manage connection profiles
     #[command(subcommand)]
     Profiles(profiles::Verb),
-    /// Put this program under the names of Kafka's tools
+    /// Manage symlinks named after Kafka's tools
     #[command(subcommand)]
     Links(links::Verb),
-    /// Show what is in segments, indexes, producer snapshots and checkpoints, without a broker
+    /// Dump log segments, indexes, snapshots and checkpoints offline
     DumpLog(dump_log::DumpLog),
-    /// Walk the state that a metadata log holds, without a broker
+    /// Browse a metadata log offline
     #[command(subcommand)]
     Metadata(metadata::Verb),
-    /// Format data directories and show what is in them
+    /// Format and inspect data directories
     #[command(subcommand)]
     Storage(storage::Verb),
     /// Measure throughput and latency
     #[command(subcommand)]
     Bench(bench::Verb),
-    /// Run a whole cluster on simulated time, break it, and check that nothing is lost
+    /// Run a deterministic cluster simulation with fault injection
     Sim(sim::Args),
-    /// Print a completion script
+    /// Print a shell completion script
     Completions(docs::CompletionsArgs),
-    /// Print a manual page
+    /// Print or write man pages
     Man(docs::ManArgs),
 }
 
@@ -200,16 +200,15 @@ impl Command {
     }
 }
 
-/// The whole command table, for completions and manual pages.
+/// Returns the full command definition, for completions and man pages.
 pub fn command() -> clap::Command {
     overview::with_grouped_commands(examples::give(Cli::command()))
 }
 
-/// Runs the command line and gives the exit code. The name in the first argument, or the first word, may be that of a
-/// Kafka tool.
+/// Runs the command line and returns the exit code. The program name or the first argument may name a Kafka tool.
 pub fn main(args: impl IntoIterator<Item = OsString>) -> ExitCode {
     let args: Vec<OsString> = args.into_iter().collect();
-    // Kafka's tools have a grammar of their own, so they are told apart before clap sees a word.
+    // Kafka's tools have their own option syntax, so dispatch to them before clap parses anything.
     for at in 0..2 {
         if let Some(name) = args.get(at).and_then(|arg| arg.to_str()).filter(|name| kafka::is_tool(name)) {
             return kafka::run(name, args[at + 1..].to_vec());
@@ -232,7 +231,7 @@ pub fn main(args: impl IntoIterator<Item = OsString>) -> ExitCode {
         let mut next = Some(command);
         return watch::repeat(every, &format!("logbus {}", title.join(" ")), || match next.take() {
             Some(command) => command.run().map_err(|e| e.or_help_of(&command_of(&args))),
-            // It was parsed once, so it parses again.
+            // The arguments parsed once, so they parse again.
             None => match Cli::from_arg_matches(&matches).ok().and_then(|cli| cli.command) {
                 Some(command) => command.run(),
                 None => Ok(Exit::Done),
@@ -245,13 +244,13 @@ pub fn main(args: impl IntoIterator<Item = OsString>) -> ExitCode {
     }
 }
 
-/// The interval of `--watch`, wherever in the command line it stands.
+/// Returns the `--watch` interval, at any subcommand level.
 fn interval(matches: &ArgMatches) -> Option<Duration> {
     let own = matches.try_get_one::<Duration>(watch::OPTION).ok().flatten().copied();
     own.or_else(|| interval(matches.subcommand()?.1))
 }
 
-/// Says what is wrong with a command line in one line and a hint; prints the help that was asked for.
+/// Reports a usage error as one line and a hint, or prints the requested help.
 fn wrong_words(args: &[OsString], error: &clap::Error) -> ExitCode {
     let is_help = error.kind() == ErrorKind::DisplayHelpOnMissingArgumentOrSubcommand || !error.use_stderr();
     if is_help {
@@ -263,7 +262,7 @@ fn wrong_words(args: &[OsString], error: &clap::Error) -> ExitCode {
     tip.into_iter().fold(error, CliError::with_hint).or_help_of(&command_of(args)).report()
 }
 
-/// clap's message, and its tip if it has one: it spreads both over lines, and adds a usage line that `--help` has too.
+/// Extracts clap's message and optional tip as one line each. Drops the usage line, which `--help` also shows.
 fn in_one_line(rendered: &str) -> (String, Option<String>) {
     let joined = |text: &str| text.split_whitespace().collect::<Vec<_>>().join(" ");
     let message = rendered.split("\n\n").next().unwrap_or_default();
@@ -271,7 +270,7 @@ fn in_one_line(rendered: &str) -> (String, Option<String>) {
     (joined(message.trim_start_matches("error: ")), tip.map(joined))
 }
 
-/// The command that the words name, as far as they name one.
+/// Returns the longest command path that the arguments name, such as `logbus topics list`.
 fn command_of(args: &[OsString]) -> String {
     let (mut command, mut path) = (command(), "logbus".to_owned());
     for word in args.iter().skip(1) {
@@ -287,7 +286,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn both_words_of_consent_are_taken_wherever_one_is() {
+    fn yes_and_execute_are_accepted_together_everywhere() {
         fn judge(command: &clap::Command, checked: &mut usize) {
             let names = command.get_arguments().flat_map(|arg| {
                 let aliases = arg.get_all_aliases().unwrap_or_default();
@@ -297,7 +296,7 @@ mod tests {
             let [yes, execute] = ["yes", "execute"].map(|word| names.iter().any(|name| name == word));
             assert_eq!(yes, execute, "{}", command.get_name());
             *checked += usize::from(yes);
-            // Kafka's tools take what Kafka's take.
+            // The Kafka-named tools accept only Kafka's options.
             command.get_subcommands().filter(|c| !c.get_name().starts_with("kafka-")).for_each(|c| judge(c, checked));
         }
         let mut checked = 0;
@@ -306,18 +305,18 @@ mod tests {
     }
 
     #[test]
-    fn the_command_table_is_consistent() {
+    fn command_definition_is_consistent() {
         command().debug_assert();
     }
 
     #[test]
-    fn a_wrong_word_is_told_in_one_line() {
+    fn usage_errors_are_one_line() {
         let told =
             |words: &[&str]| in_one_line(&Cli::command().try_get_matches_from(words).unwrap_err().render().to_string());
         let (message, tip) = told(&["logbus", "topics", "list", "-o", "jso"]);
         assert_eq!(
             message,
-            "invalid value 'jso' for '--output <FORM>' [possible values: table, wide, json, yaml, csv, name]"
+            "invalid value 'jso' for '--output <FORMAT>' [possible values: table, wide, json, yaml, csv, name]"
         );
         assert_eq!(tip.as_deref(), Some("a similar value exists: 'json'"));
         let (message, tip) = told(&["logbus", "consume"]);
@@ -325,7 +324,7 @@ mod tests {
     }
 
     #[test]
-    fn the_hint_names_the_command_that_was_meant() {
+    fn hint_names_the_intended_command() {
         let of = |words: &[&str]| command_of(&words.iter().map(OsString::from).collect::<Vec<_>>());
         assert_eq!(of(&["logbus", "topics", "list", "--frob"]), "logbus topics list");
         assert_eq!(of(&["/usr/bin/logbus", "frob"]), "logbus");

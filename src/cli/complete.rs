@@ -1,8 +1,8 @@
-//! `logbus complete`: what the completion scripts ask at every press of the key. It is no command of the table: it takes
-//! a command line that is not finished, and prints what may stand where the cursor is, a candidate a line.
+//! `logbus complete`, which the completion scripts call on every Tab press. It takes a partial command line and prints
+//! the candidates for the word at the cursor, one per line. It is not a clap subcommand.
 //!
-//! `line` finds what is asked for, `live` asks the cluster, `scripts` has what shells are told. Nothing here says that
-//! something went wrong: a shell would print it into the line that is being typed.
+//! `line` works out what to complete, `live` queries the cluster, and `scripts` holds the shell scripts. Errors are
+//! never printed, because the shell would show them in the middle of the line being typed.
 
 mod argparse;
 mod line;
@@ -17,12 +17,12 @@ use std::process::ExitCode;
 use line::{Asked, Values};
 use logbus_kafka_tools::{self as kafka, Grammar};
 
-/// The word that leads here.
+/// The name of the hidden command.
 pub const NAME: &str = "complete";
-/// Printed alone: the shell completes names of files.
+/// Output that makes the shell complete file names instead.
 const FILES: &str = ":files";
 
-/// A candidate, and what it is.
+/// A completion candidate and its description.
 #[derive(Clone, Debug, PartialEq, Eq)]
 struct Candidate {
     value: String,
@@ -36,8 +36,8 @@ impl Candidate {
     }
 }
 
-/// Answers `logbus complete SHELL WORD…`: the words of the line up to the cursor, the last of them unfinished. Bash gives
-/// the line as one word, with the characters at which it breaks words behind it.
+/// Runs `logbus complete SHELL WORD…`. The words are the command line up to the cursor, and the last one is partial.
+/// Bash instead passes the whole line as one argument, followed by its word-break characters.
 pub fn run(args: &[OsString]) -> ExitCode {
     let mut args = args.iter().map(|arg| arg.to_string_lossy().into_owned());
     let shell = args.next().unwrap_or_default();
@@ -65,7 +65,7 @@ pub fn run(args: &[OsString]) -> ExitCode {
     ExitCode::SUCCESS
 }
 
-/// What is asked for at the end of a command line; nothing where there is no program that is known.
+/// Works out what to complete at the end of a command line. Returns `None` while the program name is still being typed.
 fn asked(words: &[String]) -> Option<Asked> {
     let tool = |at: usize| words.get(at).filter(|name| at + 1 < words.len() && kafka::is_tool(name));
     if let Some(at) = (0..2).find(|at| tool(*at).is_some()) {
@@ -80,14 +80,14 @@ fn asked(words: &[String]) -> Option<Asked> {
     (words.len() > 1).then(|| line::asked(&super::app::command(), words))
 }
 
-/// Everything that fits, in order.
+/// Returns the candidates that match the partial word, in order.
 fn candidates(asked: &Asked) -> Vec<Candidate> {
     let mut all = asked.fixed.clone();
     if let Values::Live(kind) = &asked.values {
         let named = |candidate: Candidate| Candidate { value: candidate.value + asked.after, ..candidate };
         all.extend(live::candidates(*kind, asked).into_iter().map(named));
     }
-    // What stands before the value in the same word, as `--topic=`, belongs to the candidates of it.
+    // Candidates must include any prefix in the same word, such as `--topic=`.
     let mut fitting: Vec<Candidate> = all
         .into_iter()
         .map(|candidate| Candidate { value: format!("{}{}", asked.before, candidate.value), ..candidate })
@@ -97,7 +97,7 @@ fn candidates(asked: &Asked) -> Vec<Candidate> {
     fitting
 }
 
-/// The part of a candidate that bash puts in: it takes a break such as `=` or `:` for the end of a word.
+/// Returns the escaped part of a candidate that bash inserts. Bash treats `=` and `:` as word breaks.
 fn behind_break(value: &str, word: &str, breaks: &str) -> String {
     let kept = word.rfind(|c: char| breaks.contains(c) && matches!(c, '=' | ':')).map_or(0, |at| at + 1);
     let mut out = String::new();
@@ -146,7 +146,7 @@ mod tests {
     }
 
     #[test]
-    fn bash_gets_what_stands_behind_its_break() {
+    fn bash_gets_only_the_part_after_a_word_break() {
         assert_eq!(behind_break("--topic=clicks", "--topic=cl", " \t=:"), "clicks");
         assert_eq!(behind_break("--topic=clicks", "--topic=cl", " \t"), "--topic=clicks");
         assert_eq!(behind_break("a group", "a", "=:"), "a\\ group");

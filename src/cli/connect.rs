@@ -1,4 +1,4 @@
-//! How a command reaches its cluster.
+//! Connection options, and helpers that run an operation against the cluster.
 
 use std::future::Future;
 use std::path::{Path, PathBuf};
@@ -18,22 +18,22 @@ use logbus_model::{shell_quoted, shell_word};
 use logbus_ops::cluster::Side;
 use logbus_ops::evidence::Evidence;
 
-/// Where used when nothing else says so.
+/// The bootstrap server to use when none is configured.
 const DEFAULT_BOOTSTRAP: &str = "127.0.0.1:9092";
 
-/// The options of every command that talks to a cluster.
+/// The options of every command that connects to a cluster.
 #[derive(Clone, Debug, Args)]
 pub struct Connect {
-    /// Brokers to begin with, HOST:PORT, separated by commas [env: LOGBUS_BOOTSTRAP_SERVER] [default: 127.0.0.1:9092]
+    /// Bootstrap servers, separated by commas [env: LOGBUS_BOOTSTRAP_SERVER] [default: 127.0.0.1:9092]
     #[arg(short = 'b', long = "bootstrap-server", value_name = "HOST:PORT,…", help_heading = "Cluster")]
     bootstrap: Option<String>,
-    /// A profile of `logbus profiles` [env: LOGBUS_PROFILE]
+    /// Connection profile to use; see `logbus profiles` [env: LOGBUS_PROFILE]
     #[arg(short = 'C', long, value_name = "NAME", help_heading = "Cluster")]
     profile: Option<String>,
-    /// Java client properties
+    /// Client properties file, in Kafka's format
     #[arg(long, value_name = "FILE", help_heading = "Cluster")]
     command_config: Option<PathBuf>,
-    /// Longest time for the whole operation; brokers that are slow have a quarter of it each [default: 30s]
+    /// Timeout for the whole operation; each slow broker gets a quarter of it [default: 30s]
     #[arg(long, value_name = "TIME", value_parser = display::parse_duration, help_heading = "Cluster")]
     timeout: Option<Duration>,
     /// The cluster that was queried since evidence was last gathered. Clones share it.
@@ -41,19 +41,19 @@ pub struct Connect {
     unverified: Arc<Mutex<Option<ClientConfig>>>,
 }
 
-/// The client properties in a file, with a remark on what counts for nothing there.
+/// Loads a client properties file and warns about properties that have no effect.
 pub fn properties_in(path: &Path) -> Result<Properties, CliError> {
     let properties = Properties::load(path).map_err(|e| CliError::file("read", path, &e))?;
     note::remarks(&path.display().to_string(), &properties);
     Ok(properties)
 }
 
-/// Where nothing else is said. A broker that is silent costs a second or two of it.
+/// The default for `--timeout`. An unresponsive broker uses up a second or two of it.
 const DEFAULT_TIMEOUT: Duration = Duration::from_secs(30);
 
 impl Connect {
-    /// The properties in force, and the client settings made of them and of the options: what the command line says
-    /// counts before a profile that is named, that before LOGBUS_BOOTSTRAP_SERVER, that before the profile in use.
+    /// Returns the client config and the effective properties. In order of precedence, the sources are the command
+    /// line, an explicitly named profile, LOGBUS_BOOTSTRAP_SERVER and the current profile.
     pub fn settings(&self) -> Result<(ClientConfig, Properties), CliError> {
         let mut properties = self.file()?;
         if let Some(name) = self.profile_name(&properties)? {
@@ -73,7 +73,7 @@ impl Connect {
         Ok((config, properties))
     }
 
-    /// Longest time for the whole operation.
+    /// Returns the timeout for the whole operation.
     pub fn timeout(&self) -> Duration {
         self.timeout.unwrap_or(DEFAULT_TIMEOUT)
     }
@@ -82,7 +82,7 @@ impl Connect {
         self.command_config.as_deref().map_or_else(|| Ok(Properties::default()), properties_in)
     }
 
-    /// The options that name this cluster in a script, which may run with another profile in use.
+    /// Returns options that select this cluster in a script, which may run with a different current profile.
     pub fn words(&self) -> Result<String, CliError> {
         let (config, _) = self.settings()?;
         let mut words = format!(" -b {}", shell_quoted(&config.bootstrap.join(",")));
@@ -96,7 +96,7 @@ impl Connect {
         Ok(words)
     }
 
-    /// The options that name this cluster, as they were typed: what a command takes to reach the same one.
+    /// Returns the connection options as the user typed them, for use in a suggested command.
     pub fn typed(&self) -> String {
         let file = self.command_config.as_ref().map(|path| path.display().to_string());
         let options = [("-b", &self.bootstrap), ("-C", &self.profile), ("--command-config", &file)];
@@ -104,8 +104,8 @@ impl Connect {
         given.collect()
     }
 
-    /// The profile that counts. The one in use is for commands that name no cluster in any other way: its login is
-    /// not for a cluster that it does not know.
+    /// Returns the name of the effective profile. The current profile applies only if no cluster is given in another
+    /// way, so that its credentials are never sent to a different cluster.
     fn profile_name(&self, file: &Properties) -> Result<Option<String>, CliError> {
         if let Some(name) = self.profile.clone().or_else(|| variable("LOGBUS_PROFILE")) {
             return Ok(Some(name));
@@ -113,19 +113,19 @@ impl Connect {
         let is_named = self.bootstrap.is_some()
             || file.get("bootstrap.servers").is_some()
             || variable("LOGBUS_BOOTSTRAP_SERVER").is_some();
-        // Without a home there are no profiles, and that is no reason to fail.
+        // Without a home directory there are no profiles, which is not an error.
         let (false, Ok(profiles)) = (is_named, Profiles::of_user()) else { return Ok(None) };
         Ok(profiles.current()?)
     }
 
-    /// A handle on the cluster; connects when first used.
+    /// Returns a cluster handle that connects on first use.
     pub fn cluster(&self) -> Result<Cluster, CliError> {
         let config = self.settings()?.0;
         *self.unverified.lock() = Some(config.clone());
         Ok(Cluster::new(config))
     }
 
-    /// Runs one operation to its end, on this thread.
+    /// Runs an operation to completion on this thread.
     pub fn run<T, E, F>(&self, operation: impl FnOnce(Cluster) -> F) -> Result<T, CliError>
     where
         F: Future<Output = Result<T, E>>,
@@ -152,7 +152,8 @@ impl Connect {
         Ok(PartialAnswer::of(&evidence).end(true))
     }
 
-    /// As [`Connect::run_shown`], for an answer that says how the cluster is: beside it comes what it rests on.
+    /// Like [`Connect::run_with_spinner`], for output that describes the cluster's state. Also returns the evidence of
+    /// which nodes responded.
     pub fn run_proven<T, E, F>(
         &self,
         doing: &str,
@@ -169,7 +170,7 @@ impl Connect {
         })
     }
 
-    /// As [`Connect::run`], for an operation that a person may have to wait for; `doing` says what is going on.
+    /// Like [`Connect::run`], but shows `activity` next to a spinner if the operation is slow.
     pub fn run_shown<T, E, F>(&self, doing: &str, operation: impl FnOnce(Cluster) -> F) -> Result<T, CliError>
     where
         F: Future<Output = Result<T, E>>,
@@ -179,21 +180,21 @@ impl Connect {
     }
 }
 
-/// An environment variable that says something.
+/// Returns an environment variable, unless it is unset or empty.
 fn variable(name: &str) -> Option<String> {
     std::env::var(name).ok().filter(|value| !value.is_empty())
 }
 
-/// The address of controllers, for the commands that can ask them as well as brokers (KIP-919).
+/// The controller addresses, for commands that can query controllers directly (KIP-919).
 #[derive(Clone, Debug, Args)]
 pub struct Controllers {
-    /// Controllers to ask instead of brokers, HOST:PORT, separated by commas
+    /// Connect to these controllers instead of brokers, separated by commas
     #[arg(long, value_name = "HOST:PORT,…", help_heading = "Cluster")]
     bootstrap_controller: Option<String>,
 }
 
 impl Connect {
-    /// A handle on the cluster, and the side from which it is asked.
+    /// Returns a cluster handle, and whether it connects to brokers or controllers.
     pub fn cluster_or(&self, controllers: &Controllers) -> Result<(Cluster, Side), CliError> {
         let (mut config, _) = self.settings()?;
         match &controllers.bootstrap_controller {
@@ -209,7 +210,7 @@ impl Connect {
     }
 }
 
-/// As [`run_future`], for native commands.
+/// Calls [`run_future`] and converts its error for native commands.
 pub fn block_on<F: Future>(future: F) -> Result<F::Output, CliError> {
     Ok(run_future(future)?)
 }

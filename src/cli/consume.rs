@@ -12,46 +12,47 @@ use super::connect::{Connect, block_on};
 use super::error::{CliError, Exit};
 use super::{display, note};
 use logbus_client::{At, Cluster, Consumer, ConsumerConfig, Isolation, OffsetAt, PartitionRecords, StartAt};
-use logbus_model::TimestampMs;
+use logbus_model::{TimestampMs, plural};
 use logbus_ops::read::parse_start;
 
-/// Read records: of partitions, from any place, or as a member of a group
+/// Consume records from a topic
 #[derive(Debug, clap::Args)]
 pub struct Args {
-    /// The topic
+    /// Topic to read
     topic: String,
-    /// Only these partitions
-    #[arg(short, long, value_name = "P,…", value_delimiter = ',', conflicts_with = "group")]
+    /// Read only these partitions
+    #[arg(short, long, value_name = "PARTITION,…", value_delimiter = ',', conflicts_with = "group")]
     partitions: Vec<i32>,
-    /// Where to begin: earliest, latest, an offset, -N for the last N of each partition, or a time such as
+    /// Start position: earliest, latest, an offset, -N for the last N records of each partition, or a time such as
     /// `yesterday 14:00Z`, @1700000000 or -1h [default: latest]
-    #[arg(long, value_name = "WHERE", allow_hyphen_values = true, value_parser = parse_from, conflicts_with = "group")]
+    #[arg(long, value_name = "POSITION", allow_hyphen_values = true, value_parser = parse_from, conflicts_with = "group")]
     from: Option<StartAt>,
-    /// Begin at the first record kept; in a group, where nothing is committed
+    /// Start at the earliest offset; with --group, only in partitions that have no committed offset
     #[arg(long, conflicts_with = "from")]
     from_beginning: bool,
-    /// Where to end: `end` for the end as it is now, an offset, or a time; both excluded
-    #[arg(long, value_name = "WHERE", allow_hyphen_values = true, value_parser = parse_until, conflicts_with = "group")]
+    /// Stop before this position: `end` (the current end offset), an offset or a time
+    #[arg(long, value_name = "POSITION", allow_hyphen_values = true, value_parser = parse_until, conflicts_with = "group")]
     until: Option<Until>,
-    /// Stop after so many records
+    /// Stop after this many records
     #[arg(short = 'n', long, value_name = "N")]
     max_messages: Option<u64>,
-    /// Stop when nothing has come for so long
+    /// Stop when no record has arrived for this long
     #[arg(long, value_name = "TIME", value_parser = display::parse_duration)]
     idle: Option<Duration>,
-    /// Read as a member of this group, committing as it goes
+    /// Join this consumer group and commit offsets
     #[arg(short, long, value_name = "GROUP")]
     group: Option<String>,
-    /// See nothing of open or aborted transactions
+    /// Skip records of open and aborted transactions
     #[arg(long)]
     read_committed: bool,
-    /// value, json, or a template: {topic} {partition} {offset} {time} {timestamp} {key} {value} {headers}, \t, \n
+    /// Output format: value, json, or a template with {topic} {partition} {offset} {time} {timestamp} {key} {value}
+    /// {headers}, \t and \n
     #[arg(short, long, visible_short_alias = 'o', visible_alias = "output", value_name = "FORMAT", default_value = "value", value_parser = Formatter::parse)]
     format: Formatter,
-    /// Consumer setting by its Java name; may be repeated
+    /// Set a consumer property; may be repeated
     #[arg(short = 'X', long = "property", value_name = "NAME=VALUE", value_parser = super::configs::parse_pair)]
     properties: Vec<(String, String)>,
-    /// Say nothing when done
+    /// Do not print the summary
     #[arg(short, long)]
     quiet: bool,
     #[command(flatten)]
@@ -104,11 +105,11 @@ impl Args {
         let started = Instant::now();
         let mut seen = Seen::default();
         let result = block_on(self.read(Cluster::new(client), config, &mut seen))?;
-        // Before an error there is nothing to say of what was not read.
+        // Skip the summary if the command failed before reading anything.
         if !self.quiet && (result.is_ok() || seen.records > 0) {
             note!(
-                "read {} records, {}, in {}",
-                display::grouped(seen.records as i64),
+                "read {} ({}) in {}",
+                plural(display::grouped(seen.records as i64), "record"),
                 display::size(seen.bytes as i64),
                 display::duration(started.elapsed()),
             );
@@ -129,7 +130,10 @@ impl Args {
                 (None, true) => StartAt::Earliest,
                 (None, false) => {
                     if self.until.is_none() && !self.quiet && std::io::stderr().is_terminal() {
-                        note!("waiting for new records of {}; --from-beginning reads those that are there", self.topic);
+                        note!(
+                            "waiting for new records in {}; use --from-beginning to read existing records",
+                            self.topic
+                        );
                     }
                     StartAt::Latest
                 }
@@ -173,7 +177,7 @@ impl Args {
         Ok(closed?)
     }
 
-    /// Where each partition ends, when an end was asked for.
+    /// Returns the offset to stop at in each partition, if `--until` is set.
     async fn ends(
         &self,
         cluster: &Cluster,
@@ -194,7 +198,11 @@ impl Args {
         let mut ends = BTreeMap::new();
         for (at, found) in latest {
             let end = found.map_err(|code| {
-                logbus_client::ClientError::refused(format!("cannot find the end of {}-{}", at.0, at.1), code, None)
+                logbus_client::ClientError::refused(
+                    format!("cannot find the end offset of {}-{}", at.0, at.1),
+                    code,
+                    None,
+                )
             })?;
             let by_time = timed.get(&at).and_then(|t| t.as_ref().ok()).map(|t| t.offset).filter(|&o| o >= 0);
             ends.insert(at, by_time.unwrap_or(end.offset));
@@ -215,7 +223,7 @@ impl Args {
         open
     }
 
-    /// Writes records; the error is how the whole command shall end.
+    /// Writes records. `Err` stops the command and holds its result.
     fn write(
         &self,
         batches: &[PartitionRecords],
@@ -257,12 +265,12 @@ impl Args {
                 consumer.drop_partition(&at.0, at.1);
             }
         }
-        // A person, or the next command of a pipe, sees records when they come, not when a buffer is full.
+        // Flush so that the user, or the next command in a pipe, sees records as they arrive.
         quiet_pipe(out.flush()).map_err(|e| Err(e.into()))
     }
 }
 
-/// A reader of our output that has gone away is no fault.
+/// Ignores a broken pipe, which only means that the reader has exited.
 fn quiet_pipe(result: std::io::Result<()>) -> std::io::Result<()> {
     match result {
         Err(e) if e.kind() == std::io::ErrorKind::BrokenPipe => Ok(()),
@@ -270,7 +278,7 @@ fn quiet_pipe(result: std::io::Result<()>) -> std::io::Result<()> {
     }
 }
 
-/// Ends when somebody asks the command to end.
+/// Completes on SIGINT or SIGTERM.
 pub(super) async fn interrupted() {
     use tokio::signal::unix::{SignalKind, signal};
     match signal(SignalKind::terminate()) {
@@ -287,7 +295,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn places_are_read_as_offsets_counts_from_the_end_and_times() {
+    fn parses_offsets_counts_and_times_as_positions() {
         assert_eq!(parse_from("earliest"), Ok(StartAt::Earliest));
         assert_eq!(parse_from("42"), Ok(StartAt::Offset(42)));
         assert_eq!(parse_from("-10"), Ok(StartAt::BeforeEnd(10)));

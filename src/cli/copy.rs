@@ -19,13 +19,13 @@ use logbus_client::{
 };
 use logbus_java_regex::JavaRegex;
 use logbus_machine::profiles::Profiles;
-use logbus_model::{SuggestedCommand, TimestampMs};
+use logbus_model::{SuggestedCommand, TimestampMs, plural};
 use logbus_ops::copy::{self, Filter, Job, Partitioning, Report, Resume, Route, Seen, Until};
 
-/// Headers in which those who write dead-letter topics note where a record came from.
+/// Headers in which common frameworks store the original topic of a dead-letter record.
 const ORIGINS: [&str; 4] = ["kafka_dlt-original-topic", "__connect.errors.topic", "x-original-topic", "original-topic"];
 
-/// Copy records of a topic into another one, of this cluster or of another
+/// Copy records to another topic or cluster
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
 Examples:
@@ -35,47 +35,47 @@ Examples:
   logbus copy orders suspicious --key-regex '^customer-(7|9)' --since -1h --by-key
   logbus copy orders mirror --follow --group mirror-orders
 
-With --state or --group a copy that was killed goes on where it was: run the same line again. Records that it had sent
-and not noted are found at the end of the destination, counted, and not sent twice.")]
+With --state or --group, run the same command again to resume an interrupted copy. Records that were sent
+after the last checkpoint are detected at the end of the destination topic and are not sent twice.")]
 pub struct CopyArgs {
-    /// The topic to read
+    /// Source topic
     #[arg(value_name = "FROM")]
     from: String,
-    /// The topic to write; it must be there
+    /// Destination topic, which must exist
     #[arg(value_name = "TO")]
     to: String,
-    /// Choose partitions by key, instead of keeping them
+    /// Partition records by key instead of keeping their source partition
     #[arg(long)]
     by_key: bool,
-    /// Go on with what comes, instead of stopping where the topic ends now
+    /// Keep copying new records instead of stopping at the current end offsets
     #[arg(long)]
     follow: bool,
     #[command(flatten)]
     common: Common,
 }
 
-/// Send records of a dead-letter topic back to where they came from
+/// Send dead-letter records back to their original topics
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
 Examples:
-  logbus redrive orders.DLT --dry-run            count what would be sent
-  logbus redrive orders.DLT                      to the topics that the records' headers name
+  logbus redrive orders.DLT --dry-run            count the records to send
+  logbus redrive orders.DLT                      send each record to the topic in its header
   logbus redrive orders.DLT orders --header error=timeout --rate 100
 
-It commits what was sent as the group logbus-redrive-TOPIC, so that no record is sent back twice, and none is forgotten:
-what a filter leaves out, or has no header that names a topic, stays for a later run. --group names another group, --state
-a file instead.")]
+Progress is committed as the group logbus-redrive-TOPIC, so no record is sent twice or lost. Records that a
+filter excludes, or that have no origin header, remain for a later run. Use --group to choose another group,
+or --state to save progress in a file.")]
 pub struct RedriveArgs {
-    /// The dead-letter topic
+    /// Dead-letter topic
     #[arg(value_name = "FROM")]
     from: String,
-    /// Where all records go; without it, the topic that a header of each names
+    /// Destination topic for all records [default: the topic in each record's origin header]
     #[arg(value_name = "TO")]
     to: Option<String>,
-    /// The header that names the topic; may be repeated [default: those of Spring and Kafka Connect]
+    /// Header that holds the original topic; may be repeated [default: the Spring and Kafka Connect headers]
     #[arg(long = "origin-header", value_name = "NAME", conflicts_with = "to")]
     origins: Vec<String>,
-    /// Keep the partition that a record has in the dead-letter topic, instead of choosing it by key
+    /// Keep each record's partition from the dead-letter topic instead of partitioning by key
     #[arg(long)]
     keep_partition: bool,
     #[command(flatten)]
@@ -84,17 +84,17 @@ pub struct RedriveArgs {
 
 #[derive(Debug, clap::Args)]
 struct Common {
-    /// Another cluster to write to
+    /// Bootstrap servers of the destination cluster
     #[arg(long, value_name = "HOST:PORT,…")]
     to_bootstrap_server: Option<String>,
-    /// The profile of another cluster to write to
+    /// Connection profile of the destination cluster
     #[arg(long, value_name = "NAME")]
     to_profile: Option<String>,
-    /// Java client properties for that cluster
+    /// Client properties file for the destination cluster
     #[arg(long, value_name = "FILE")]
     to_command_config: Option<PathBuf>,
-    /// Only these partitions
-    #[arg(short, long, value_name = "P,…", value_delimiter = ',')]
+    /// Read only these partitions
+    #[arg(short, long, value_name = "PARTITION,…", value_delimiter = ',')]
     partitions: Vec<i32>,
     /// Only records with this key
     #[arg(long, value_name = "TEXT")]
@@ -102,34 +102,34 @@ struct Common {
     /// Only records whose key matches
     #[arg(long, value_name = "REGEX")]
     key_regex: Option<JavaRegex>,
-    /// Only records with this header, and this value if one is given; may be repeated
+    /// Only records with this header, and with this value if given; may be repeated
     #[arg(long = "header", value_name = "NAME[=VALUE]")]
     headers: Vec<String>,
-    /// Only records at or after a time: 2026-11-22T00:00:00Z, `yesterday 14:00Z`, -1h
+    /// Only records at or after this time, such as 2026-11-22T00:00:00Z, `yesterday 14:00Z` or -1h
     #[arg(long, value_name = "TIME", allow_hyphen_values = true, value_parser = parse_time)]
     since: Option<i64>,
-    /// Only records before a time
+    /// Only records before this time
     #[arg(long, value_name = "TIME", allow_hyphen_values = true, value_parser = parse_time)]
     before: Option<i64>,
-    /// Stop after so many records
+    /// Stop after this many records
     #[arg(short = 'n', long, value_name = "N")]
     limit: Option<u64>,
-    /// Records a second at most
+    /// Maximum records per second
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u64).range(1..))]
     rate: Option<u64>,
-    /// Bytes of records a second at most, 10MB for instance
+    /// Maximum bytes per second, such as 10MB
     #[arg(long, value_name = "RATE", value_parser = crate::partitions::carry_out::rate)]
     byte_rate: Option<u64>,
-    /// Keep in this file how far it is, and go on from there
+    /// Save progress in this file and resume from it
     #[arg(long, value_name = "FILE", conflicts_with = "group")]
     state: Option<PathBuf>,
-    /// Commit how far it is as this group, and go on from there
+    /// Commit progress as this consumer group and resume from it
     #[arg(short, long, value_name = "GROUP")]
     group: Option<String>,
-    /// none, gzip, snappy, lz4, zstd
+    /// Compression codec: none, gzip, snappy, lz4 or zstd
     #[arg(short = 'z', long, value_name = "CODEC")]
     compression: Option<String>,
-    /// Count what would be sent, send nothing
+    /// Count the records to send without sending them
     #[arg(long)]
     dry_run: bool,
     #[command(flatten)]
@@ -190,7 +190,7 @@ impl Common {
         }
     }
 
-    /// The cluster that is written, and how.
+    /// Returns the destination cluster and its producer config.
     fn destination(
         &self,
         source: &ClientConfig,
@@ -213,7 +213,8 @@ impl Common {
             (Some(list), None) => {
                 let mut config = source.clone();
                 config.bootstrap = parse_bootstrap(list)?;
-                // What a profile forbids, it forbids for its own cluster, by whichever of its brokers that is reached.
+                // A profile's restrictions apply to its own cluster, through any of its brokers, but not to other
+                // clusters.
                 if source.guard != Guard::default() && !is_same_cluster(source, &config)? {
                     config.guard = Guard::default();
                 }
@@ -222,7 +223,10 @@ impl Common {
             (list, Some(own)) => {
                 let own = own.resolved()?;
                 let list = list.as_deref().or(own.get("bootstrap.servers")).ok_or_else(|| {
-                    CliError::usage("--to-command-config names no bootstrap.servers: add --to-bootstrap-server")
+                    CliError::usage(
+                        "the destination has no bootstrap.servers: set it in --to-command-config, or add \
+                         --to-bootstrap-server",
+                    )
                 })?;
                 (ClientConfig::from_properties(Some(list), &own)?, own)
             }
@@ -235,16 +239,16 @@ impl Common {
             own.set("compression.type", codec.as_str());
         }
         let mut producer = ProducerConfig::from_properties(&own)?;
-        // Whether a record is too large is for the destination to say.
+        // Let the destination broker decide whether a record is too large.
         producer.max_request_size = producer.max_request_size.max(64 << 20);
         Ok((Cluster::new(config), producer))
     }
 
-    /// The job as far as both commands agree.
+    /// Builds the part of the job that `copy` and `redrive` share.
     fn job(&self, from: String, route: Route, resume: Resume) -> Result<Job, CliError> {
         let (config, properties) = self.connect.settings()?;
         if let Resume::Group(group) = &resume {
-            let hint = "--state FILE keeps in a file how far it is, instead of committing it there";
+            let hint = "use --state FILE to save progress in a file instead of committing offsets";
             config.guard.check_commit(group, &from).map_err(|e| CliError::from(e).with_hint(hint))?;
         }
         let (destination, producer) = self.destination(&config, &properties)?;
@@ -294,28 +298,31 @@ impl Common {
         )?;
         if report.interrupted {
             match &job.resume {
-                Resume::No => note!("it cannot go on from here: --state FILE or --group GROUP keep how far it is"),
-                Resume::File(path) => note!("the same line again goes on from {}", path.display()),
-                Resume::Group(group) => note!("the same line again goes on from what group {group} has committed"),
+                Resume::No => note!("this copy cannot be resumed: use --state FILE or --group GROUP to save progress"),
+                Resume::File(path) => note!("run the same command again to resume from {}", path.display()),
+                Resume::Group(group) => note!("run the same command again to resume from the offsets of group {group}"),
             }
             return Ok(Exit::Partly);
         }
         if let (true, Resume::Group(group)) = (report.out_of_room, &job.resume) {
-            CliError::failed(format!("group {group} has no room to note more records behind those that are left out"))
-                .with_hint(
-                    "send what is left out first, without the filter; --state FILE has room for all, but begins anew",
-                )
-                .print();
+            CliError::failed(format!(
+                "group {group} cannot track more progress past the skipped records: its offset metadata is full"
+            ))
+            .with_hint(
+                "run without the filter to send the skipped records first; --state FILE has no such limit, but \
+                     starts from the beginning",
+            )
+            .print();
             return Ok(Exit::Partly);
         }
         if job.keeps_rest && report.counts.filtered > 0 {
-            note!("the {} left out stay in {} for a later run", report.counts.filtered, job.from);
+            note!("{} skipped and left in {} for a later run", plural(report.counts.filtered, "record"), job.from);
         }
         if report.counts.unrouted > 0 {
             let n = report.counts.unrouted;
-            CliError::failed(format!("{n} records have no header that says where they came from"))
+            CliError::failed(format!("found {} without an origin header", plural(n, "record")))
                 .with_hint(format!(
-                    "`{}` sends them, and none twice; --origin-header names another header",
+                    "`{}` sends them without duplicates; or name another header with --origin-header",
                     SuggestedCommand::new("redrive").arg(&job.from).arg("TOPIC")
                 ))
                 .print();
@@ -325,7 +332,7 @@ impl Common {
     }
 }
 
-/// Whether two settings lead to one cluster. Where brokers have no cluster id, only the addresses tell.
+/// Returns whether two configs point to the same cluster. Without a cluster id, only the addresses can be compared.
 fn is_same_cluster(one: &ClientConfig, other: &ClientConfig) -> Result<bool, CliError> {
     if other.bootstrap.iter().any(|address| one.bootstrap.contains(address)) {
         return Ok(true);
@@ -343,15 +350,15 @@ fn text(report: &Report, dry_run: bool) -> String {
     let verb = if dry_run { "would copy" } else { "copied" };
     let size = display::size(i64::try_from(counts.bytes).unwrap_or(i64::MAX));
     let mut text = format!(
-        "{verb} {} records, {size}, in {}",
-        n(counts.copied),
+        "{verb} {} ({size}) in {}",
+        plural(n(counts.copied), "record"),
         display::duration(Duration::from_millis(report.took_ms))
     );
     if counts.filtered > 0 {
-        text.push_str(&format!("; {} left out", n(counts.filtered)));
+        text.push_str(&format!("; {} skipped", n(counts.filtered)));
     }
     if report.resumed {
-        text.push_str(&format!("; went on, {} were there already", n(counts.already_there)));
+        text.push_str(&format!("; resumed, {} already in the destination", n(counts.already_there)));
     }
     text.push('\n');
     text
@@ -375,7 +382,7 @@ fn table(report: &Report, style: Style) -> Table {
     table
 }
 
-/// Progress on a terminal, nothing elsewhere.
+/// A progress bar that is drawn only on a terminal.
 struct Bar(Option<ProgressBar>);
 
 impl Bar {

@@ -34,19 +34,19 @@ pub fn size(bytes: i64) -> String {
     format::size(bytes)
 }
 
-/// A point in time for a table: `2026-11-22 02:14:07Z`.
+/// Formats a timestamp for a table: `2026-11-22 02:14:07Z`.
 pub fn time(ms: i64) -> String {
     Timestamp::from_millisecond(ms)
         .map_or_else(|_| far(ms, ' ', false), |t| t.strftime("%Y-%m-%d %H:%M:%SZ").to_string())
 }
 
-/// A point in time with milliseconds, for a table.
+/// Formats a timestamp with milliseconds for a table.
 pub fn time_millis(ms: i64) -> String {
     Timestamp::from_millisecond(ms)
         .map_or_else(|_| far(ms, ' ', true), |t| t.strftime("%Y-%m-%d %H:%M:%S.%3fZ").to_string())
 }
 
-/// How long ago a time was, or when it will be: `now`, `4m ago`, `in 3h`. Clocks that differ by a few seconds do not count.
+/// Formats a timestamp relative to `now`: `now`, `4m ago`, `in 3h`. Ignores a few seconds of clock skew.
 pub fn ago(ms: i64, now: i64) -> String {
     match now.saturating_sub(ms) {
         -10_000..2_000 => "now".into(),
@@ -55,7 +55,7 @@ pub fn ago(ms: i64, now: i64) -> String {
     }
 }
 
-/// How long something lasts since a time, or `in 3h` for a time that is still to come.
+/// Formats the time elapsed since `ms`, or `in 3h` if `ms` is in the future.
 pub fn since(ms: i64, now: i64) -> String {
     match now.saturating_sub(ms) {
         gone @ -10_000.. => millis(gone),
@@ -63,7 +63,7 @@ pub fn since(ms: i64, now: i64) -> String {
     }
 }
 
-/// The larger unit alone, and years where days say nothing any more.
+/// Formats a duration with only its largest unit. Uses years from ten years up.
 fn roughly(ms: i64) -> String {
     const YEAR: i64 = 31_556_952_000;
     if ms >= 10 * YEAR {
@@ -74,17 +74,17 @@ fn roughly(ms: i64) -> String {
     text[..first].to_owned()
 }
 
-/// `Some` as text, `-` otherwise.
+/// Formats an optional value, with `-` for `None`.
 pub fn or_empty<T>(value: Option<T>, show: impl FnOnce(T) -> String) -> String {
     value.map_or_else(|| EMPTY.into(), show)
 }
 
-/// A list of ids: `1,2,3`, or `-`.
+/// Formats a list of ids: `1,2,3`, or `-` if it is empty.
 pub fn ids(ids: &[i32]) -> String {
     if ids.is_empty() { EMPTY.into() } else { ids.iter().map(i32::to_string).collect::<Vec<_>>().join(",") }
 }
 
-/// Reads `16384`, `16KiB`, `10MB`, `1.5GiB`: powers of 1024 with `i`, of 1000 without.
+/// Parses a size such as `16384`, `16KiB`, `10MB` or `1.5GiB`. Units with `i` are powers of 1024, the others of 1000.
 pub fn parse_size(text: &str) -> Result<u64, String> {
     let bad = || format!("`{text}` is not a size such as 16384, 16KiB or 10MB");
     let text = text.trim();
@@ -126,8 +126,8 @@ mod tests {
     }
 
     #[test]
-    fn a_time_beyond_all_calendars_is_shown_as_one() {
-        let micros = 1_795_313_647_000_000; // 2026-11-22 02:14:07Z, taken for milliseconds
+    fn formats_timestamps_past_year_9999() {
+        let micros = 1_795_313_647_000_000; // 2026-11-22 02:14:07Z in microseconds, misread as milliseconds
         assert_eq!(time(micros), "+58861-03-23 03:16:40Z");
         assert_eq!(rfc3339(micros), "+58861-03-23T03:16:40.000Z");
         assert_eq!(
@@ -151,7 +151,7 @@ mod tests {
     }
 
     #[test]
-    fn sizes_are_read_with_both_kinds_of_unit() {
+    fn parses_binary_and_decimal_size_units() {
         assert_eq!(parse_size("16384"), Ok(16384));
         assert_eq!(parse_size("16KiB"), Ok(16384));
         assert_eq!(parse_size("10MB"), Ok(10_000_000));

@@ -1,4 +1,5 @@
-//! `logbus completions` and `logbus man`: made from the command table, and committed under `completions/` and `man/`.
+//! `logbus completions` and `logbus man`. The output is generated from the command definition and committed under
+//! `completions/` and `man/`.
 
 use std::io::Write as _;
 use std::path::{Path, PathBuf};
@@ -8,20 +9,20 @@ use super::complete::scripts::{Shell, script};
 use super::error::{CliError, Exit};
 use super::output::say;
 
-/// Print the completion script of a shell
+/// Print a shell completion script
 #[derive(Debug, clap::Args)]
 pub struct CompletionsArgs {
-    /// The shell
+    /// Shell to generate the script for
     shell: Shell,
 }
 
-/// Print a manual page, or write all of them
+/// Print or write man pages
 #[derive(Debug, clap::Args)]
 pub struct ManArgs {
-    /// The command, as in `topics create`; the overview without it
-    #[arg(value_name = "WORD")]
+    /// Command to document, such as `topics create` [default: the overview page]
+    #[arg(value_name = "COMMAND")]
     words: Vec<String>,
-    /// Write every page into this directory
+    /// Write all pages to this directory
     #[arg(long, value_name = "DIR", conflicts_with = "words")]
     dir: Option<PathBuf>,
 }
@@ -52,14 +53,14 @@ impl ManArgs {
             Some((_, text)) => say(&text)?,
             None => {
                 let words = self.words.join(" ");
-                return Err(CliError::usage(format!("there is no command `{words}`")).with_hint("logbus --help"));
+                return Err(CliError::usage(format!("unknown command `{words}`")).with_hint("logbus --help"));
             }
         }
         Ok(Exit::Done)
     }
 }
 
-/// Every manual page with its file name, a page a verb.
+/// Returns the file name and text of every man page, one per subcommand.
 pub fn pages() -> Result<Vec<(String, String)>, CliError> {
     let mut root = command().disable_help_subcommand(true);
     root.build();
@@ -81,10 +82,10 @@ fn collect(command: &clap::Command, name: &str, pages: &mut Vec<(String, String)
     Ok(())
 }
 
-/// Every generated file of the repository with its text: completions and manual pages.
+/// Returns the path and text of every generated file in the repository: completions and man pages.
 ///
 /// # Errors
-/// When a page cannot be rendered.
+/// Fails if a page cannot be rendered.
 pub fn generated() -> Result<Vec<(PathBuf, String)>, CliError> {
     let shells = [(Shell::Bash, "logbus.bash"), (Shell::Zsh, "_logbus"), (Shell::Fish, "logbus.fish")];
     let mut files: Vec<(PathBuf, String)> =

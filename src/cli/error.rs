@@ -1,4 +1,4 @@
-//! Exit codes, and errors as one line with a hint.
+//! Command errors: a one-line message, an optional hint and an exit code.
 
 use std::io;
 use std::path::Path;
@@ -12,7 +12,7 @@ use logbus_ops::OpsError;
 
 pub use logbus_cli_common::Exit;
 
-/// Why a command did not do what it was asked.
+/// The reason that a command failed.
 #[derive(Debug)]
 pub struct CliError {
     exit: Exit,
@@ -22,7 +22,7 @@ pub struct CliError {
 }
 
 impl CliError {
-    /// A failure.
+    /// Creates a general failure.
     pub fn failed(message: impl Into<String>) -> CliError {
         CliError { exit: Exit::Failed, message: message.into(), details: Vec::new(), hint: None }
     }
@@ -34,54 +34,54 @@ impl CliError {
         self
     }
 
-    /// A command line that makes no sense.
+    /// Creates a usage error.
     pub fn usage(message: impl Into<String>) -> CliError {
         CliError { exit: Exit::Usage, ..CliError::failed(message) }
     }
 
-    /// A file that cannot be read or written.
+    /// Creates an error for a failed file operation.
     pub fn file(action: &str, path: &Path, error: &io::Error) -> CliError {
         let failed = CliError::failed(format!("cannot {action} {}: {error}", path.display()));
         if let Some(hint) = how_to_save(error) {
             return failed.with_hint(hint);
         }
         failed.with_hint(match error.kind() {
-            io::ErrorKind::NotFound if path.is_relative() => "a path without / in front begins in this directory",
-            io::ErrorKind::NotFound => "is the path right?",
-            io::ErrorKind::PermissionDenied => "run it as the user that owns the file",
-            _ => "`ls -ld` shows what stands there",
+            io::ErrorKind::NotFound if path.is_relative() => "check the path; it is relative to the current directory",
+            io::ErrorKind::NotFound => "check the path",
+            io::ErrorKind::PermissionDenied => "run the command as the user that owns the file",
+            _ => "check the path's type and permissions with `ls -ld`",
         })
     }
 
-    /// Gives a command line that makes no sense the hint that every command has.
+    /// Adds a hint about `--help` to a usage error that has no hint yet.
     #[must_use]
     pub fn or_help_of(self, command: &str) -> CliError {
         if self.exit != Exit::Usage || self.has_hint() {
             return self;
         }
-        self.with_hint(format!("`{command} --help` shows what it takes"))
+        self.with_hint(format!("run `{command} --help` for usage"))
     }
 
-    /// The command or setting that helps.
+    /// Sets the hint, which names a command or config that helps.
     #[must_use]
     pub fn with_hint(mut self, hint: impl Into<String>) -> CliError {
         self.hint = Some(hint.into());
         self
     }
 
-    /// Whether a hint is there already.
+    /// Returns whether the error has a hint.
     pub fn has_hint(&self) -> bool {
         self.hint.is_some()
     }
 
-    /// Lines to show between the error and the hint.
+    /// Sets the lines to show between the message and the hint.
     #[must_use]
     pub fn with_details(mut self, details: Vec<String>) -> CliError {
         self.details = details;
         self
     }
 
-    /// Names what it is about, where its words do not.
+    /// Prefixes the message with `subject`, unless it already contains it.
     #[must_use]
     pub fn about(mut self, subject: &str) -> CliError {
         if !self.message.contains(subject) {
@@ -90,25 +90,25 @@ impl CliError {
         self
     }
 
-    /// With another exit code.
+    /// Sets the exit code.
     #[must_use]
     pub fn with_exit(mut self, exit: Exit) -> CliError {
         self.exit = exit;
         self
     }
 
-    /// The exit code.
+    /// Returns the exit code.
     pub const fn exit(&self) -> Exit {
         self.exit
     }
 
-    /// The error as it is printed, a line each.
+    /// Returns the message, details and hint as separate lines.
     pub fn lines(&self) -> Vec<String> {
         let hint = self.hint.iter().map(|hint| format!("hint: {hint}"));
         std::iter::once(self.message.clone()).chain(self.details.iter().cloned()).chain(hint).collect()
     }
 
-    /// Prints the error to stderr and gives the exit code.
+    /// Prints the error to stderr and returns the exit code.
     pub fn report(&self) -> ExitCode {
         self.print();
         self.exit.into()
@@ -116,7 +116,7 @@ impl CliError {
 
     /// Prints the error to stderr.
     pub fn print(&self) {
-        // A name with an end of a line in it must not begin a line that looks like ours.
+        // Escape newlines so that a resource name cannot forge a line of output.
         note!("error: {}", line_for_err(&self.message));
         for line in &self.details {
             note!("  {}", line_for_err(line));
@@ -138,7 +138,7 @@ impl From<OpsError> for CliError {
         let hint = error.hint();
         let exit = match &error {
             OpsError::Client(e) if e.is_unreachable() => Exit::Unreachable,
-            // The broker was there, and nobody to decide: it says so itself, for instance without an active controller.
+            // The broker responded but timed out itself, for example because there is no active controller.
             OpsError::Client(e) if e.code() == Some(ErrorCode::RequestTimedOut) => Exit::Unreachable,
             OpsError::Leaderless { .. } => Exit::Unreachable,
             OpsError::Client(ClientError::Config(_)) | OpsError::Invalid(_) => Exit::Usage,
@@ -171,7 +171,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn exit_codes_tell_refusal_usage_and_unreachable_apart() {
+    fn exit_codes_distinguish_failure_usage_and_unreachable() {
         let exit = |error: ClientError| CliError::from(error).exit;
         assert_eq!(exit(ClientError::refused("x", ErrorCode::InvalidConfig, None)), Exit::Failed);
         assert_eq!(exit(ClientError::Config("x".into())), Exit::Usage);

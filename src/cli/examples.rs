@@ -1,18 +1,18 @@
-//! The examples that `--help` and the manual pages show: one table, by command. A command whose own file has some shows
-//! those. A test runs every line, on a small cluster where `clicks`, `orders` and the group `billing` are.
+//! The examples in `--help` and the man pages, by command. Some commands define theirs in their own file instead. A
+//! test runs every line against a small cluster that has the topics `clicks` and `orders` and the group `billing`.
 
-/// The examples of a command: lines as they are typed, a remark behind three blanks.
+/// Pairs of a command and its example lines. Three or more spaces separate an example from its remark.
 pub const EXAMPLES: &[(&str, &str)] = &[
     ("cluster describe", "logbus cluster describe\nlogbus cluster describe -o json"),
     (
         "cluster history",
         "logbus cluster history --metadata-dir logbus-cluster/node-1/data --topic clicks\n\
-         logbus cluster history --metadata-dir logbus-cluster/node-1/data      when brokers came and went",
+         logbus cluster history --metadata-dir logbus-cluster/node-1/data      broker history",
     ),
     ("cluster id", "logbus cluster id"),
-    ("cluster stop", "logbus cluster stop 3\nlogbus cluster stop                              all of it"),
-    ("cluster kill", "logbus cluster kill 2                            `logbus cluster start 2` brings it back"),
-    ("cluster pause", "logbus cluster pause 3                           it holds still, and its connections stay"),
+    ("cluster stop", "logbus cluster stop 3\nlogbus cluster stop                              stop all nodes"),
+    ("cluster kill", "logbus cluster kill 2                            `logbus cluster start 2` restarts it"),
+    ("cluster pause", "logbus cluster pause 3                           freeze the node; its connections stay open"),
     ("cluster resume", "logbus cluster resume 3"),
     ("cluster status", "logbus cluster status\nlogbus cluster status -o json"),
     (
@@ -29,15 +29,16 @@ pub const EXAMPLES: &[(&str, &str)] = &[
     ),
     (
         "topics alter",
-        "logbus topics alter clicks --partitions 6\nlogbus topics alter orders --replication-factor 2 --dry-run",
+        "logbus topics alter clicks --partitions 6\nlogbus topics alter orders --replication-factor 2 --dry-run\n\
+         logbus topics alter clicks --config max.message.bytes=2097152",
     ),
     (
         "topics delete",
-        "logbus topics delete old-clicks                  says what would go\nlogbus topics delete old-clicks --yes",
+        "logbus topics delete old-clicks                  show what would be deleted\nlogbus topics delete old-clicks --yes",
     ),
     (
         "topics trim",
-        "logbus topics trim clicks --time -7d             says what would go\nlogbus topics trim clicks --time -7d --yes",
+        "logbus topics trim clicks --time -7d             show what would be deleted\nlogbus topics trim clicks --time -7d --yes",
     ),
     (
         "produce",
@@ -45,13 +46,16 @@ pub const EXAMPLES: &[(&str, &str)] = &[
     ),
     (
         "consume",
-        "logbus consume clicks --from-beginning --until end\nlogbus consume clicks -p 0 --from -5 --until end -f json\nlogbus consume clicks --from -1h --until end -f '{partition}@{offset} {key}={value}'",
+        "logbus consume clicks --from-beginning --until end\nlogbus consume clicks -p 0 --from -5 --until end -f json\n\
+         logbus consume clicks --from-beginning --until end -o json\n\
+         logbus consume clicks --from -1h --until end -f '{partition}@{offset} {key}={value}'",
     ),
+    ("groups lag", "logbus groups lag\nlogbus groups lag billing --sample 0s"),
     ("groups list", "logbus groups list\nlogbus groups list -o name"),
     ("groups describe", "logbus groups describe billing\nlogbus groups describe billing --members -o json"),
     (
         "groups delete",
-        "logbus groups delete old-billing                 says what would go\nlogbus groups delete old-billing --yes",
+        "logbus groups delete old-billing                 show what would be deleted\nlogbus groups delete old-billing --yes",
     ),
     (
         "groups delete-offsets",
@@ -59,12 +63,12 @@ pub const EXAMPLES: &[(&str, &str)] = &[
     ),
     (
         "lag",
-        "logbus lag\nlogbus lag billing --sample 0s\nlogbus lag billing --max 1000 --sample 0s         exit code 5 when it is more",
+        "logbus lag\nlogbus lag billing --sample 0s\nlogbus lag billing --max 1000 --sample 0s         exit code 5 if the lag is higher",
     ),
     (
         "top",
         "logbus top --once\nlogbus top --once -s groups --size 100x30\n\
-         logbus top --record night.jsonl.zst               `--replay` shows it again",
+         logbus top --record night.jsonl.zst               play it back with `--replay`",
     ),
     (
         "offsets get",
@@ -90,10 +94,10 @@ pub const EXAMPLES: &[(&str, &str)] = &[
     ("brokers api-versions", "logbus brokers api-versions 1"),
     ("brokers describe", "logbus brokers describe 1"),
     ("brokers log-dirs", "logbus brokers log-dirs\nlogbus brokers log-dirs 1 -o json"),
-    ("brokers can-restart", "logbus brokers can-restart 2                     exit code 5, and why, when not"),
+    ("brokers can-restart", "logbus brokers can-restart 2                     exit code 5 and the reasons if unsafe"),
     (
         "brokers drain",
-        "logbus brokers drain 3                           says what would move\nlogbus brokers drain 3 --execute --throttle 20MB",
+        "logbus brokers drain 3                           show the reassignment plan\nlogbus brokers drain 3 --execute --throttle 20MB",
     ),
     ("brokers rebalance", "logbus brokers rebalance\nlogbus brokers rebalance --leaders"),
     (
@@ -138,18 +142,22 @@ pub const EXAMPLES: &[(&str, &str)] = &[
     ("transactions find-hanging", "logbus transactions find-hanging --older-than 30m"),
     ("explain lso", "logbus explain lso clicks\nlogbus explain lso clicks:0 -o json"),
     ("explain throttle", "logbus explain throttle reports\nlogbus explain throttle reports --user alice -o json"),
-    ("transactions abort", "logbus transactions abort clicks:0 --start-offset 4711"),
+    (
+        "transactions abort",
+        "logbus transactions abort payments-1             by transactional id; add --yes to abort it\n\
+         logbus transactions abort clicks:0 --start-offset 4711",
+    ),
     ("producers list", "logbus producers list clicks"),
     ("isr", "logbus isr\nlogbus isr clicks"),
     ("quorum describe", "logbus quorum describe"),
-    ("quorum add", "logbus quorum add -c controller.properties       says what it would do"),
-    ("quorum remove", "logbus quorum remove 3                           says what it would do"),
+    ("quorum add", "logbus quorum add -c controller.properties       show the change without applying it"),
+    ("quorum remove", "logbus quorum remove 3                           show the change without applying it"),
     ("features describe", "logbus features describe"),
-    ("features upgrade", "logbus features upgrade --release 4.4            says what would change"),
-    ("features downgrade", "logbus features downgrade group.version=0        says what would change"),
+    ("features upgrade", "logbus features upgrade --release 4.4            show the change without applying it"),
+    ("features downgrade", "logbus features downgrade group.version=0        show the change without applying it"),
     (
         "doctor",
-        "logbus doctor\nlogbus doctor --topic clicks --write\nlogbus doctor --node server.properties     where a node does not join the others",
+        "logbus doctor\nlogbus doctor --topic clicks --write\nlogbus doctor --node server.properties     diagnose a node that cannot join the cluster",
     ),
     (
         "profiles create",
@@ -183,17 +191,17 @@ pub const EXAMPLES: &[(&str, &str)] = &[
     ("bench null-broker", "logbus bench null-broker --listener 127.0.0.1:0"),
     (
         "sim",
-        "logbus sim --seed 7 --steps 300                  the same run, as often as you like\nlogbus sim --seeds 3 --steps 100\nlogbus sim --seed 7 --steps 300 --history run.jsonl",
+        "logbus sim --seed 7 --steps 300                  the same seed reproduces the same run\nlogbus sim --seeds 3 --steps 100\nlogbus sim --seed 7 --steps 300 --history run.jsonl",
     ),
     ("sim check", "logbus sim check run.jsonl"),
     (
         "completions",
-        "logbus completions bash > logbus.bash            or, for now: source <(logbus completions bash)\nlogbus completions zsh > _logbus\nlogbus completions fish > logbus.fish",
+        "logbus completions bash > logbus.bash            this shell: source <(logbus completions bash)\nlogbus completions zsh > _logbus\nlogbus completions fish > logbus.fish",
     ),
     ("man", "logbus man topics create | man -l -\nlogbus man --dir ./man1"),
 ];
 
-/// Gives every command without examples of its own those of the table.
+/// Adds the examples from [`EXAMPLES`] to every command that has none of its own.
 pub fn give(command: clap::Command) -> clap::Command {
     of(command, "")
 }
@@ -219,17 +227,17 @@ mod tests {
     use super::*;
 
     #[test]
-    fn every_row_of_the_table_is_of_a_command_that_has_no_examples_of_its_own() {
+    fn every_entry_is_shown_in_help_and_fits_the_width() {
         let root = give(<crate::Cli as clap::CommandFactory>::command());
         for (path, lines) in EXAMPLES {
             let mut command = &root;
             for name in path.split(' ') {
-                command = command.find_subcommand(name).unwrap_or_else(|| panic!("there is no command {path}"));
+                command = command.find_subcommand(name).unwrap_or_else(|| panic!("unknown command {path}"));
             }
             let shown = command.get_after_help().map(ToString::to_string).unwrap_or_default();
             assert!(lines.lines().all(|line| shown.contains(line)), "{path} has examples in its own file");
             let longest = lines.lines().map(str::len).max().unwrap_or_default();
-            assert!(longest <= 98, "{path}: a help text is broken where it is wider than that");
+            assert!(longest <= 98, "{path}: help wraps lines longer than 98 characters");
         }
     }
 }

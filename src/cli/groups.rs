@@ -12,29 +12,29 @@ use super::error::{CliError, Exit};
 use logbus_model::SuggestedCommand;
 use logbus_ops::workflows::offset_reset::OffsetsError;
 
-/// The verbs.
+/// The `groups` subcommands.
 #[derive(Debug, Subcommand)]
 pub enum Verb {
-    /// List groups with state and coordinator
+    /// List groups with their state and coordinator
     List(list::Args),
-    /// Show where a group stands in each partition, and its members
+    /// Show a group's offsets, lag and members
     Describe(describe::Args),
     /// Show consumer lag (same as `logbus lag`)
     Lag(crate::lag::Args),
-    /// Move where a group stands; shows the plan, needs --execute to change anything
+    /// Reset a group's offsets; shows the plan unless --execute is given
     ResetOffsets(reset_offsets::Args),
-    /// Put a group back to where it stood before a reset
+    /// Restore a group's offsets from before a reset; shows the plan unless --execute is given
     UndoReset(put_back::UndoArgs),
-    /// Give a group what another one has committed
+    /// Copy committed offsets to another group; shows the plan unless --execute is given
     Clone(put_back::CloneArgs),
-    /// Delete groups without members
+    /// Delete groups that have no members
     Delete(delete::Args),
-    /// Delete what a group has committed for topics
+    /// Delete a group's committed offsets for some topics
     DeleteOffsets(delete::OffsetsArgs),
 }
 
 impl Verb {
-    /// Runs the verb.
+    /// Runs the subcommand.
     pub fn run(self) -> Result<Exit, CliError> {
         match self {
             Verb::List(args) => args.run(),
@@ -49,7 +49,7 @@ impl Verb {
     }
 }
 
-/// Reads `topic`, `topic:0,1,2`.
+/// Parses `topic` or `topic:0,1,2`.
 fn parse_topic(text: &str) -> Result<(String, Option<Vec<i32>>), String> {
     let Some((topic, partitions)) = text.split_once(':') else { return Ok((text.to_owned(), None)) };
     let ids: Result<Vec<i32>, _> = partitions.split(',').map(|p| p.trim().parse::<i32>()).collect();

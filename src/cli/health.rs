@@ -10,60 +10,61 @@ use super::table::Table;
 use crate::style::Style;
 use logbus_ops::health::{self, Check, Level, Limits, Look, Unit};
 
-/// Say whether the cluster is well; exit code 5 if a check fails
+/// Check cluster health; exit code 5 if a check fails
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
 Examples:
-  logbus health                              one line a check, the bad ones first
-  logbus health --lag 1000000 --disk 90      with limits of your own
-  logbus health --strict -o json             a warning fails too; for a monitor
+  logbus health                              one line per check, failures first
+  logbus health --lag 1000000 --disk 90      use custom limits
+  logbus health --strict -o json             fail on warnings too, for monitoring
+  logbus cluster health || echo unhealthy    the same command under another name
 
-Requests are timed from here. The use of the network is told from the growth of the logs, when --network says what a
-broker's network carries.")]
+Request latency is measured from this machine. Network usage is estimated from log growth, and is checked
+only if --network is given.")]
 pub struct Args {
-    /// Partitions without leader that are too many
+    /// Fail if more than this many partitions have no leader
     #[arg(long, value_name = "N", default_value_t = Limits::default().offline, help_heading = "Limits")]
     offline: u64,
-    /// Under-replicated partitions that are too many
+    /// Fail if more than this many partitions are under-replicated
     #[arg(long, value_name = "N", default_value_t = Limits::default().under_replicated, help_heading = "Limits")]
     under_replicated: u64,
-    /// Partitions below min.insync.replicas that are too many
+    /// Fail if more than this many partitions are below min.insync.replicas
     #[arg(long, value_name = "N", default_value_t = Limits::default().under_min_isr, help_heading = "Limits")]
     under_min_isr: u64,
-    /// Records that a group is behind on a topic that are too many
+    /// Fail if a group lags by more than this many records on a topic
     #[arg(long, value_name = "RECORDS", default_value_t = Limits::default().lag, help_heading = "Limits")]
     lag: u64,
-    /// Records behind that are worth a warning
+    /// Warn if a group lags by more than this many records on a topic
     #[arg(long, value_name = "RECORDS", default_value_t = Limits::default().lag_warn, help_heading = "Limits")]
     lag_warn: u64,
-    /// Time that a transaction may hold readers of committed records back before it is worth a warning
+    /// Warn if an open transaction blocks read_committed consumers for longer than this
     #[arg(long, value_name = "TIME", default_value = "1m", value_parser = display::parse_duration, help_heading = "Limits")]
     transaction: Duration,
-    /// Time of a request, 99th percentile, that is too long
+    /// Fail if the 99th percentile of request latency is above this
     #[arg(long, value_name = "TIME", default_value = "100ms", value_parser = display::parse_duration, help_heading = "Limits")]
     p99: Duration,
-    /// Changes of ISRs a minute that are too many
+    /// Fail if there are more than this many ISR changes per minute
     #[arg(long, value_name = "N", default_value_t = Limits::default().isr_changes, help_heading = "Limits")]
     isr_changes: u64,
-    /// Percent of a broker's preferred partitions led by others that is worth a warning
+    /// Warn if other brokers lead more than this percentage of a broker's preferred partitions
     #[arg(long, value_name = "PERCENT", default_value_t = 10, value_parser = clap::value_parser!(u8).range(0..=100), help_heading = "Limits")]
     leader_imbalance: u8,
-    /// Percent of a disk in use that is too much
+    /// Fail if disk usage is above this percentage
     #[arg(long, value_name = "PERCENT", default_value_t = 85, value_parser = clap::value_parser!(u8).range(0..=100), help_heading = "Limits")]
     disk: u8,
-    /// Percent of the network in use that is too much
+    /// Fail if network usage is above this percentage
     #[arg(long, value_name = "PERCENT", default_value_t = 80, value_parser = clap::value_parser!(u8).range(0..=100), help_heading = "Limits")]
     network_use: u8,
-    /// Time before the end of a broker's certificate that is worth a warning, or a quarter of its life if that is shorter
+    /// Warn if a broker's certificate expires within this time, or within a quarter of its lifetime if that is shorter
     #[arg(long, value_name = "TIME", default_value = "14d", value_parser = display::parse_duration, help_heading = "Limits")]
     certificate: Duration,
-    /// What the network of a broker carries in a second, 125MB for instance
+    /// Network capacity of each broker in bytes per second, such as 125MB
     #[arg(long, value_name = "RATE", value_parser = crate::partitions::carry_out::rate)]
     network: Option<u64>,
-    /// How long to watch ISRs, requests and traffic; 0 leaves out what needs time
+    /// How long to sample ISRs, latency and traffic; 0 skips the checks that need a sample
     #[arg(long, value_name = "TIME", default_value = "1s", value_parser = display::parse_duration)]
     sample: Duration,
-    /// Let warnings fail too
+    /// Treat warnings as failures
     #[arg(long)]
     strict: bool,
     #[command(flatten)]
@@ -97,7 +98,7 @@ impl Args {
 
     fn report(self) -> Result<Exit, CliError> {
         let (limits, look) = (self.limits(), Look { sample: self.sample, network: self.network });
-        let doing = format!("asking the cluster, and watching it for {}", display::duration(self.sample));
+        let doing = format!("sampling the cluster for {}", display::duration(self.sample));
         let checks =
             self.connect.run_shown(&doing, |cluster| async move { health::check(&cluster, look, &limits).await })?;
         let bad = |check: &&Check| check.level == Level::Fail || self.strict && check.level == Level::Warn;
@@ -115,7 +116,7 @@ impl Args {
         }
         let names: Vec<&str> = failed.iter().map(|check| check.check).collect();
         let next = failed.iter().find_map(|check| check.next.as_deref());
-        let error = CliError::failed(format!("the cluster is not well: {}", names.join(", ")));
+        let error = CliError::failed(format!("the cluster is unhealthy: {}", names.join(", ")));
         Err(error.with_exit(Exit::ConditionFails).with_hint(match next {
             Some(command) => format!("`{command}` shows more"),
             None => "`logbus brokers list` shows the brokers and their state".to_owned(),

@@ -10,10 +10,10 @@ use crate::style::Style;
 use logbus_model::TimestampMs;
 use logbus_ops::isr::{self, OutOfSync, Why};
 
-/// Show which replicas are not in sync, how far behind, and why
+/// Show out-of-sync replicas, their lag and the cause
 #[derive(Debug, clap::Args)]
 pub struct Args {
-    /// Topics; none for all
+    /// Topics to check [default: all]
     #[arg(value_name = "TOPIC")]
     topics: Vec<String>,
     #[command(flatten)]
@@ -23,7 +23,7 @@ pub struct Args {
 }
 
 impl Args {
-    /// Runs it.
+    /// Runs the command.
     pub fn run(self) -> Result<Exit, CliError> {
         self.connect.clone().verify_after(|| self.report())
     }
@@ -31,11 +31,11 @@ impl Args {
     fn report(self) -> Result<Exit, CliError> {
         let names = (!self.topics.is_empty()).then_some(self.topics);
         let operation = |cluster| async move { isr::out_of_sync(&cluster, names.as_deref()).await };
-        let (found, evidence) = self.connect.run_proven("asking every broker", operation)?;
+        let (found, evidence) = self.connect.run_proven("querying all brokers", operation)?;
         let untold = PartialAnswer::of(&evidence);
         if found.is_empty() && self.output.is_table() {
             if untold.is_empty() {
-                note!("every replica is in sync");
+                note!("all replicas are in sync");
             }
             return Ok(untold.end(false));
         }
@@ -46,8 +46,8 @@ impl Args {
             let next: Vec<String> = out.iter().map(|id| format!("logbus brokers describe {id}")).collect();
             if found.iter().any(|f| f.since_ms.is_none()) {
                 note!(
-                    "since when is not known of all: it stands in the metadata log, which the active controller gives only to \
-                     those who reach its listener; `logbus cluster history` reads it from the files"
+                    "SINCE is unknown for some replicas: it comes from the metadata log, which needs access to the \
+                     controller listener; `logbus cluster history` reads it from the log files"
                 );
             }
             note!("next: {}", next.join("   "));
@@ -79,14 +79,14 @@ fn table(found: &[OutOfSync], style: Style) -> Table {
 
 fn why(f: &OutOfSync, style: Style) -> String {
     let id = f.replica;
-    let silent = f.silent_ms.map_or_else(String::new, |ms| format!("; silent for {}", style.millis(ms)));
+    let silent = f.silent_ms.map_or_else(String::new, |ms| format!("; no heartbeat for {}", style.millis(ms)));
     match f.why {
-        Why::NotRegistered => format!("broker {id} is not registered, or down{silent}"),
-        Why::Fenced => format!("broker {id} is fenced: it sends no heartbeats, or is starting or stopping{silent}"),
+        Why::NotRegistered => format!("broker {id} is down or not registered{silent}"),
+        Why::Fenced => format!("broker {id} is fenced: it is starting, stopping or not sending heartbeats{silent}"),
         Why::OfflineDir => format!("a log directory of broker {id} is offline"),
         Why::Lagging => {
             let disk = f.full_disk.map_or_else(String::new, |percent| format!("; its disk is {percent} % full"));
-            format!("broker {id} serves, but is behind{disk}")
+            format!("broker {id} is up but lagging{disk}")
         }
     }
 }

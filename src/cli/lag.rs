@@ -12,26 +12,26 @@ use super::partial_answer::PartialAnswer;
 use super::table::Table;
 use crate::style::Style;
 use logbus_cli_common::terminal::cell;
-use logbus_model::{SortRows as _, SuggestedCommand};
+use logbus_model::{SortRows as _, SuggestedCommand, plural};
 use logbus_ops::lag::{self, Lags, TopicLag, Verdict};
 
-/// Show who is behind, by how much, and until when
+/// Show consumer lag and the estimated time to catch up
 #[derive(Debug, clap::Args)]
 pub struct Args {
-    /// Groups; none for all
+    /// Groups to show [default: all]
     #[arg(value_name = "GROUP")]
     groups: Vec<String>,
-    /// All groups, as without a name
+    /// Show all groups (the default)
     #[arg(long, conflicts_with = "groups")]
     all: bool,
-    /// How long to watch the groups read; 0 leaves out OUT/S and what follows from it [default: 6s for groups that are
-    /// named, 1s for all]
+    /// How long to measure consumption; 0 omits OUT/S and the estimates based on it [default: 6s for named groups, 1s
+    /// for all groups]
     #[arg(long, value_name = "TIME", value_parser = display::parse_duration)]
     sample: Option<Duration>,
-    /// Exit with 5 when a lag is above so many records
+    /// Exit with code 5 if a lag is above this many records
     #[arg(long, value_name = "RECORDS")]
     max: Option<i64>,
-    /// Exit with 5 when a lag is above so much time
+    /// Exit with code 5 if a time lag is above this duration
     #[arg(long, value_name = "TIME", value_parser = display::parse_duration)]
     max_time: Option<Duration>,
     #[command(flatten)]
@@ -40,7 +40,7 @@ pub struct Args {
     output: Listing,
 }
 
-/// Consumers commit every 5 s where nobody says otherwise: within a little more, each that reads has moved.
+/// Slightly longer than the default auto-commit interval of 5 s, so that every active consumer commits once.
 const NAMED_SAMPLE: Duration = Duration::from_secs(6);
 const ALL_SAMPLE: Duration = Duration::from_secs(1);
 
@@ -68,9 +68,9 @@ impl Args {
 
     fn report(self) -> Result<Exit, CliError> {
         let groups = (!self.groups.is_empty()).then(|| self.groups.clone());
-        // Whoever names a group wants to know how fast it reads; whoever asks for all wants to know which to name.
+        // A user who names a group wants its consumption rate. A user who lists all groups wants a quick overview.
         let sample = self.sample.unwrap_or(if groups.is_some() { NAMED_SAMPLE } else { ALL_SAMPLE });
-        let doing = format!("watching for {} how fast groups read", display::duration(sample));
+        let doing = format!("measuring consumption for {}", display::duration(sample));
         let operation = |cluster| async move { lag::lag(&cluster, groups.as_deref(), sample).await };
         let (Lags { mut rows, untold: silent }, evidence) = self.connect.run_proven(&doing, operation)?;
         let mut untold = PartialAnswer::of(&evidence);
@@ -93,19 +93,22 @@ impl Args {
         if self.max.is_none() && self.max_time.is_none() {
             return Ok(exit);
         }
-        let hint = "`logbus groups describe GROUP` shows where a group stands";
+        let hint = "`logbus groups describe GROUP` shows the lag of each partition";
         let fails = |what: String| Err(CliError::failed(what).with_exit(Exit::ConditionFails).with_hint(hint));
         let (over, unproven) = (|row: &&TopicLag| self.is_over(row), |row: &&TopicLag| self.is_unproven(row));
         let worst = rows.iter().filter(over).count();
         if worst > 0 {
-            return fails(format!("{worst} of {} are above the limit", rows.len()));
+            return fails(format!("lag is above the limit in {worst} of {}", plural(rows.len(), "row")));
         }
         if let Some(row) = rows.iter().find(unproven) {
-            return fails(format!("whether {} is within the limit on {} is not known", row.group, row.topic));
+            return fails(format!(
+                "cannot determine whether the lag of group {} on topic {} is within the limit",
+                row.group, row.topic
+            ));
         }
-        // A group without any offset has no row that could be above a limit.
+        // A group without offsets has no rows, so the checks above cannot catch it.
         if let Some(name) = self.groups.iter().find(|name| rows.iter().all(|row| row.group != **name)) {
-            return if exit == Exit::Done { fails(format!("{name} has committed nothing")) } else { Ok(exit) };
+            return if exit == Exit::Done { fails(format!("group {name} has no committed offsets")) } else { Ok(exit) };
         }
         Ok(exit)
     }
@@ -126,14 +129,14 @@ impl Args {
         }
     }
 
-    /// Whether a lag is known to be above a limit.
+    /// Returns whether the lag is known to exceed a limit.
     fn is_over(&self, row: &TopicLag) -> bool {
         let records = self.max.is_some_and(|max| row.min_unread() > max);
         let time = self.max_time.is_some_and(|max| min_lag_ms(row).is_some_and(|ms| ms as u128 > max.as_millis()));
         records || time
     }
 
-    /// Whether a lag may be above a limit for all that is known. Partitions that do not tell are told of by themselves.
+    /// Returns whether the lag cannot be compared with the limits. Unavailable partitions are reported separately.
     fn is_unproven(&self, row: &TopicLag) -> bool {
         let has_no_time = |p: &lag::JudgedPartition| p.lag_ms.is_none() && p.lag.is_some_and(|lag| lag > 0);
         row.is_past_end() || self.max_time.is_some() && row.partitions.iter().any(has_no_time)
@@ -145,7 +148,8 @@ fn min_lag_ms(row: &TopicLag) -> Option<i64> {
     row.partitions.iter().filter_map(|p| p.lag_ms).max()
 }
 
-/// Shows a figure, or else its lower bound. CSV has plain numbers, so the cell stays empty there.
+/// Formats a value, or its lower bound if the value is unknown. CSV has only plain numbers, so there the cell stays
+/// empty.
 fn or_at_least(exact: Option<i64>, min: Option<i64>, show: impl Fn(i64) -> String, style: Style) -> String {
     match (exact, min) {
         (None, Some(min @ 1..)) if !style.is_exact() => format!("≥ {}", show(min)),

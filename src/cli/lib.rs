@@ -1,8 +1,7 @@
-//! The native commands, a folder a noun; `cli/kafka` has the Kafka-named tools.
+//! The native commands, with one module per top-level command. The Kafka-named tools are in `cli/kafka`.
 //!
-//! A verb's file holds its arguments, what it asks of `ops`, and how the answer looks. What all verbs share is in
-//! `connect` (how to reach a cluster), `output`, `table`, `human` (how numbers, sizes and times are read and written)
-//! and `error` (exit codes and hints).
+//! Each subcommand's file defines its arguments, calls `ops` and formats the result. Shared code is in `connect`
+//! (connection options), `output`, `table`, `display` (numbers, sizes and times) and `error` (exit codes and hints).
 
 #[macro_use]
 mod note;

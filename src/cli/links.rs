@@ -10,33 +10,34 @@ use super::kafka;
 use super::output::{Listing, say};
 use super::table::Table;
 use logbus_machine::links::{self, Link, LinkState};
+use logbus_model::plural;
 
-/// The verbs.
+/// The `links` subcommands.
 #[derive(Debug, Subcommand)]
 pub enum Verb {
-    /// Put a link to this program under the name of every program of Kafka, with and without .sh
+    /// Create a symlink to logbus for each Kafka tool name, with and without .sh
     Install(ChangeArgs),
-    /// Show which names of Kafka's programs lead to this one
+    /// Show which Kafka tool names link to logbus
     List(ListArgs),
-    /// Remove the links to this program
+    /// Remove the symlinks to logbus
     Remove(ChangeArgs),
 }
 
-/// A folder, and whether it is changed.
+/// The arguments of `install` and `remove`.
 #[derive(Debug, clap::Args)]
 pub struct ChangeArgs {
-    /// The folder
+    /// Directory that holds the symlinks
     #[arg(value_name = "DIR")]
     folder: PathBuf,
-    /// Show what would be done
+    /// Only show the change
     #[arg(long)]
     dry_run: bool,
 }
 
-/// Show which names of Kafka's programs lead to this one
+/// Show which Kafka tool names link to logbus
 #[derive(Debug, clap::Args)]
 pub struct ListArgs {
-    /// The folder
+    /// Directory that holds the symlinks
     #[arg(value_name = "DIR")]
     folder: PathBuf,
     #[command(flatten)]
@@ -44,7 +45,7 @@ pub struct ListArgs {
 }
 
 impl Verb {
-    /// Runs the verb.
+    /// Runs the subcommand.
     pub fn run(self) -> Result<Exit, CliError> {
         match self {
             Verb::Install(args) => args.install(),
@@ -83,14 +84,17 @@ impl ChangeArgs {
                 LinkState::Ours => there += 1,
                 LinkState::Foreign => {
                     foreign += 1;
-                    CliError::failed(format!("{} is not a link to this program, and stays", link.path.display()))
-                        .with_hint("move it away first, or choose a folder of its own that comes first in PATH")
-                        .print();
+                    CliError::failed(format!(
+                        "skipped {}: it exists and is not a link to this program",
+                        link.path.display()
+                    ))
+                    .with_hint("move it away first, or use a separate directory that comes first in PATH")
+                    .print();
                 }
             }
         }
-        let verb = if self.dry_run { "to make" } else { "made" };
-        note!("{made} links {verb}, {there} there already, {foreign} names taken");
+        let verb = if self.dry_run { "to create" } else { "created" };
+        note!("{} {verb}, {there} already present, {foreign} skipped", plural(made, "link"));
         Ok(match (foreign, made + there) {
             (0, _) => Exit::Done,
             (_, 0) => Exit::Failed,
@@ -107,7 +111,7 @@ impl ChangeArgs {
             removed += 1;
             say(&format!("{} {}\n", if self.dry_run { "would remove" } else { "removed" }, link.path.display()))?;
         }
-        note!("{removed} links {}", if self.dry_run { "to remove" } else { "removed" });
+        note!("{} {}", plural(removed, "link"), if self.dry_run { "to remove" } else { "removed" });
         Ok(Exit::Done)
     }
 }

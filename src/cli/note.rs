@@ -1,5 +1,5 @@
-//! Words for the person at the terminal, on stderr. Nobody may be reading them any more: that is no reason to fail, as
-//! the standard macro would, with another exit code than the command's.
+//! Messages for the user on stderr. Unlike `eprintln!`, these do not panic when stderr is closed, which would replace
+//! the command's exit code.
 
 use std::collections::BTreeSet;
 use std::fmt::Arguments;
@@ -10,12 +10,12 @@ use parking_lot::Mutex;
 use logbus_cli_common::terminal;
 use logbus_client::Properties;
 
-/// Writes a line to stderr, and does not mind when nobody reads it.
+/// Writes a line to stderr, ignoring write errors.
 macro_rules! note {
     ($($words:tt)*) => { $crate::note::line(format_args!($($words)*)) };
 }
 
-/// Writes a line; see the module.
+/// Implements `note!`.
 pub fn line(words: Arguments<'_>) {
     let words = format!("{words}\n");
     let words = terminal::for_err(&words);
@@ -24,7 +24,8 @@ pub fn line(words: Arguments<'_>) {
     }
 }
 
-/// Warns of client settings that will not do what was meant, once each: a command may read its file several times.
+/// Warns about client properties that will not have the intended effect. Each warning is printed once, because a
+/// command may load the same file several times.
 pub fn remarks(place: &str, properties: &Properties) {
     static TOLD: Mutex<BTreeSet<String>> = Mutex::new(BTreeSet::new());
     for remark in properties.remarks() {

@@ -11,26 +11,27 @@ use logbus_client::{Isolation, OffsetAt};
 use logbus_model::TimestampMs;
 use logbus_ops::offsets;
 
-/// The verbs.
+/// The `offsets` subcommands.
 #[derive(Debug, Subcommand)]
 pub enum Verb {
-    /// Look up the ends of partitions, or offsets by time
+    /// Look up the earliest or latest offsets, or offsets by time
     Get(GetArgs),
 }
 
-/// Look up the ends of partitions, or offsets by time
+/// Look up the earliest or latest offsets, or offsets by time
 #[derive(Debug, clap::Args)]
 pub struct GetArgs {
-    /// Topics; none for all but the cluster's own
+    /// Topics to query [default: all except internal topics]
     #[arg(value_name = "TOPIC")]
     topics: Vec<String>,
     /// Only these partitions
-    #[arg(short, long, value_name = "P,…", value_delimiter = ',')]
+    #[arg(short, long, value_name = "PARTITION,…", value_delimiter = ',')]
     partitions: Vec<i32>,
-    /// earliest, latest, max-timestamp, earliest-local, latest-tiered, earliest-pending-upload, or a time such as `yesterday 14:00Z` or -1h
-    #[arg(long, value_name = "WHERE", default_value = "latest", allow_hyphen_values = true, value_parser = parse_at)]
+    /// Offset to look up: earliest, latest, max-timestamp, earliest-local, latest-tiered, earliest-pending-upload, or a
+    /// time such as `yesterday 14:00Z` or -1h
+    #[arg(long, value_name = "POSITION", default_value = "latest", allow_hyphen_values = true, value_parser = parse_at)]
     at: At,
-    /// End at the last stable offset
+    /// Use the last stable offset as the latest offset
     #[arg(long)]
     read_committed: bool,
     #[command(flatten)]
@@ -55,7 +56,7 @@ fn parse_at(text: &str) -> Result<At, String> {
 }
 
 impl Verb {
-    /// Runs the verb.
+    /// Runs the subcommand.
     pub fn run(self) -> Result<Exit, CliError> {
         let Verb::Get(args) = self;
         args.run()

@@ -1,5 +1,5 @@
-//! The form of an answer: a table, a document or bare names. A command gives rows, a document and names once; columns,
-//! order, CSV and YAML follow from these here.
+//! Output formats. A command supplies its rows, document and names once. Column selection, sorting, CSV and YAML are
+//! derived from them here.
 
 use std::borrow::Cow;
 use std::cmp::Ordering;
@@ -17,55 +17,55 @@ use super::{display, watch, yaml};
 use logbus_cli_common::terminal;
 use logbus_model::SortRows as _;
 
-/// The form of an answer.
+/// An output format.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, ValueEnum)]
 pub enum Format {
-    /// A table for a person
+    /// Human-readable table
     #[default]
     Table,
-    /// The table with more columns
+    /// Table with additional columns
     Wide,
-    /// One JSON document with a schema version
+    /// JSON document with a schema version
     Json,
-    /// The same document as YAML
+    /// The JSON document as YAML
     Yaml,
-    /// All columns as comma-separated values: bytes, seconds and RFC 3339 times. Text that a spreadsheet would compute, such
-    /// as =1+2, has a ' in front
+    /// All columns as CSV, in bytes, seconds and RFC 3339 times. Text that looks like a spreadsheet formula, such as
+    /// =1+2, is prefixed with '
     Csv,
-    /// Names only, one a line
+    /// Names only, one per line
     Name,
 }
 
-/// The options that choose the form.
+/// The output options.
 #[derive(Clone, Debug, Default, Args)]
 pub struct Output {
-    /// Form of the answer
+    /// Output format
     #[arg(
         short = 'o',
         long = "output",
         value_enum,
         default_value = "table",
-        value_name = "FORM",
+        value_name = "FORMAT",
         help_heading = "Output"
     )]
     pub format: Format,
-    /// Only these columns of the table, in this order: topic,size
+    /// Show only these columns, in this order, such as topic,size
     #[arg(long, value_name = "COLUMN,…", value_delimiter = ',', help_heading = "Output")]
     columns: Vec<String>,
-    /// Order the rows by a column; size:desc has the largest first
+    /// Sort rows by a column; add :desc for descending order
     #[arg(long, value_name = "COLUMN[:desc]", value_parser = Sort::parse, help_heading = "Output")]
     sort: Option<Sort>,
-    /// Leave out the line of column names
+    /// Omit the header row
     #[arg(long, help_heading = "Output")]
     no_headers: bool,
 }
 
-/// The options of a command that only looks: its form, and whether it looks again and again.
+/// The output options of a read-only command, which also include `--watch`.
 #[derive(Clone, Debug, Default, Args)]
 pub struct Listing {
     #[command(flatten)]
     output: Output,
-    /// Show the answer again every so often, until Ctrl-C [default interval: 2s]
+    /// Refresh the output at this interval until Ctrl-C [default interval: 2s]
     #[arg(
         id = watch::OPTION,
         long = "watch",
@@ -98,13 +98,19 @@ impl Sort {
             None => (text, false),
             Some((column, "asc")) => (column, false),
             Some((column, "desc")) => (column, true),
-            Some((_, other)) => return Err(format!("`{other}` is no order: write COLUMN, COLUMN:asc or COLUMN:desc")),
+            Some((_, other)) => {
+                return Err(format!("unknown sort order `{other}`: expected COLUMN, COLUMN:asc or COLUMN:desc"));
+            }
         };
-        if column.is_empty() { Err("name a column".into()) } else { Ok(Sort { column: column.to_owned(), descending }) }
+        if column.is_empty() {
+            Err("missing column name".into())
+        } else {
+            Ok(Sort { column: column.to_owned(), descending })
+        }
     }
 }
 
-/// The version of every document; raised when a field changes its meaning or goes away.
+/// The schema version of all documents. Increment it when a field changes meaning or is removed.
 const SCHEMA: u32 = 1;
 
 #[derive(Serialize)]
@@ -115,33 +121,34 @@ struct Document<'a, T: ?Sized> {
 }
 
 impl Output {
-    /// For a command that has one document and no rows.
+    /// Returns options for JSON output, for a command that has a document and no rows.
     pub fn json() -> Output {
         Output { format: Format::Json, ..Output::default() }
     }
 
-    /// Whether more columns were asked for.
+    /// Returns whether the format is `wide`.
     pub fn is_wide(&self) -> bool {
         self.format == Format::Wide
     }
 
-    /// Whether more is needed than names: the rows, or what orders the names.
+    /// Returns whether full rows are needed, either to print them or to sort names.
     pub fn needs_rows(&self) -> bool {
         self.format != Format::Name || self.sort.is_some()
     }
 
-    /// Whether the answer is read by a person.
+    /// Returns whether the output is a human-readable table.
     pub fn is_table(&self) -> bool {
         matches!(self.format, Format::Table | Format::Wide)
     }
 
-    /// Whether rows as such are asked for, and not the page that a person reads.
+    /// Returns whether `--sort`, `--columns` or `--no-headers` is set. These need plain rows instead of a detail view.
     pub fn is_arranged(&self) -> bool {
         self.sort.is_some() || !self.columns.is_empty() || self.no_headers
     }
 
-    /// Refuses columns and orders that the answer will not have. What changes something asks before it does: afterwards it
-    /// would be done, and not be told. `data` is as the document will be, `&()` for one that is no list.
+    /// Checks that `--columns` and `--sort` are valid for the output. Call it before making a change, so that a change
+    /// is never applied and then left unreported. `data` has the shape of the document; pass `&()` if that is not a
+    /// list.
     pub fn validate<T: Serialize + ?Sized>(
         &self,
         data: &T,
@@ -151,7 +158,7 @@ impl Output {
         self.render("", data, names, &table).map(drop)
     }
 
-    /// Prints `data` in the form that was asked for. `table` makes the rows, with all columns when asked with `true`.
+    /// Prints `data` in the selected format. `table` builds the rows, with all columns if its first argument is `true`.
     pub fn show<T: Serialize + ?Sized>(
         &self,
         kind: &'static str,
@@ -162,7 +169,7 @@ impl Output {
         say(&self.render(kind, data, names, table)?)
     }
 
-    /// What [`Output::show`] prints.
+    /// Returns the text that [`Output::show`] prints.
     pub fn render<T: Serialize + ?Sized>(
         &self,
         kind: &'static str,
@@ -174,7 +181,7 @@ impl Output {
         self.text_of(kind, &|| to_value(data), &mut || names.take().map_or_else(Vec::new, |names| names()), &table)
     }
 
-    /// Not generic: there are a hundred kinds of answers, and one way to write them.
+    /// The non-generic part of `render`, compiled once rather than for each of about a hundred document types.
     fn text_of(
         &self,
         kind: &'static str,
@@ -211,8 +218,7 @@ impl Output {
         }
     }
 
-    /// Rows of an answer that is too long to be kept, as CSV with the columns asked for; `headers` is whether they are
-    /// the first.
+    /// Renders one chunk of streamed rows as CSV with the selected columns. `headers` is true for the first chunk.
     pub fn csv_rows(&self, rows: &Table, headers: bool) -> Result<String, CliError> {
         let headers = headers && !self.no_headers;
         if self.columns.is_empty() {
@@ -222,21 +228,20 @@ impl Output {
         Ok(rows.with_columns(&chosen).csv(headers))
     }
 
-    /// Refuses what does not go with an answer that is printed as it is read.
+    /// Rejects options that do not work with streamed output.
     pub fn check_stream(&self) -> Result<(), CliError> {
         if self.sort.is_some() {
-            return Err(CliError::usage("--sort does not go with this: its lines are printed as they are read"));
+            return Err(CliError::usage("--sort is not supported here, because the output is streamed"));
         }
         if self.format != Format::Csv && !self.columns.is_empty() {
             return Err(
-                CliError::usage("--columns goes with -o csv here").with_hint("`jq` takes fields out of -o json")
+                CliError::usage("--columns requires -o csv here").with_hint("use `jq` to select fields from -o json")
             );
         }
         Ok(())
     }
 
-    /// Prints an answer that a person reads as pages rather than as rows; `table` has the rows of all pages, for who
-    /// asks for columns, an order or CSV.
+    /// Prints a detail view for people. With `--columns`, `--sort` or CSV output, prints the rows of `table` instead.
     pub fn show_pages<T: Serialize + ?Sized>(
         &self,
         kind: &'static str,
@@ -264,7 +269,7 @@ impl Output {
         Ok(format!("{start}{}", yaml::write(&to_value(&Document { schema: SCHEMA, kind, data })?)))
     }
 
-    /// The rows in the order and with the columns that were asked for.
+    /// Applies `--sort` and `--columns` to a table.
     fn arranged(&self, mut shown: Table, table: &dyn Fn(bool, Style) -> Table) -> Result<Table, CliError> {
         if let Some(order) = self.order(table)? {
             shown.reorder(&order);
@@ -276,7 +281,7 @@ impl Output {
         Ok(shown.with_columns(&chosen))
     }
 
-    /// The order of the rows, found on exact values: `1.2 GiB` does not sort as text.
+    /// Returns the row order for `--sort`. Compares exact values, because `1.2 GiB` does not sort correctly as text.
     fn order(&self, table: &dyn Fn(bool, Style) -> Table) -> Result<Option<Vec<usize>>, CliError> {
         let Some(sort) = &self.sort else { return Ok(None) };
         let exact = table(true, Style::Exact);
@@ -287,24 +292,23 @@ impl Output {
         Ok(Some(order))
     }
 
-    /// The order for a form that is not made of the rows, but of as many things as there are rows.
+    /// Returns the sort order for a list of names or document items, which must have one item per table row.
     fn order_of(&self, table: &dyn Fn(bool, Style) -> Table, things: usize) -> Result<Option<Vec<usize>>, CliError> {
         if !self.columns.is_empty() {
-            return Err(
-                CliError::usage("--columns goes with tables and csv").with_hint("`jq` takes fields out of -o json")
-            );
+            return Err(CliError::usage("--columns requires table, wide or csv output")
+                .with_hint("use `jq` to select fields from -o json"));
         }
         match self.order(table)? {
-            Some(order) if order.len() != things => {
-                Err(CliError::usage("--sort does not go with this form: what it shows is not made of the table's rows")
-                    .with_hint("-o csv is"))
-            }
+            Some(order) if order.len() != things => Err(CliError::usage(
+                "--sort is not supported with this output format, whose items differ from the table's rows",
+            )
+            .with_hint("use -o csv")),
             order => Ok(order),
         }
     }
 }
 
-/// Numbers by value, words by letter, what is empty always last.
+/// Compares numbers numerically and text lexically. Empty cells always sort last.
 fn compare(a: &str, b: &str, descending: bool) -> Ordering {
     let turned = |order: Ordering| if descending { order.reverse() } else { order };
     match (a.is_empty(), b.is_empty()) {
@@ -320,18 +324,19 @@ fn compare(a: &str, b: &str, descending: bool) -> Ordering {
     }
 }
 
-/// The column of that name, with `-` or `_` for a blank and in any case.
+/// Finds a column by name, ignoring case and treating `-` and `_` as spaces.
 fn find(table: &Table, name: &str) -> Result<usize, CliError> {
     let plain = |text: &str| text.trim().to_lowercase().replace(['-', '_'], " ");
     let wanted = plain(name);
     table.headers().position(|header| plain(header) == wanted).ok_or_else(|| {
         let known: Vec<String> = table.headers().map(|header| plain(header).replace(' ', "-")).collect();
-        CliError::usage(format!("there is no column `{name}`")).with_hint(format!("the columns: {}", known.join(", ")))
+        CliError::usage(format!("unknown column `{name}`"))
+            .with_hint(format!("available columns: {}", known.join(", ")))
     })
 }
 
 fn to_value<T: Serialize + ?Sized>(data: &T) -> Result<Value, CliError> {
-    serde_json::to_value(data).map_err(|e| CliError::failed(format!("cannot write the answer as a document: {e}")))
+    serde_json::to_value(data).map_err(|e| CliError::failed(format!("cannot serialize the output: {e}")))
 }
 
 /// Prints one JSON document.
@@ -342,11 +347,11 @@ pub fn print_json<T: Serialize + ?Sized>(kind: &'static str, data: &T) -> Result
 fn json_text<T: Serialize + ?Sized>(kind: &'static str, data: &T) -> Result<String, CliError> {
     let document = Document { schema: SCHEMA, kind, data };
     let text = serde_json::to_string_pretty(&document)
-        .map_err(|e| CliError::failed(format!("cannot write the answer as JSON: {e}")))?;
+        .map_err(|e| CliError::failed(format!("cannot serialize the output as JSON: {e}")))?;
     Ok(format!("{}\n", escaped(&text)))
 }
 
-/// JSON with the control characters escaped that it may have as they are: a terminal would obey them.
+/// Escapes DEL and the C1 control characters, which JSON allows but a terminal would interpret.
 fn escaped(json: &str) -> Cow<'_, str> {
     let is_control = |c: char| matches!(c, '\u{7f}'..='\u{9f}');
     if !json.contains(is_control) {
@@ -356,7 +361,7 @@ fn escaped(json: &str) -> Cow<'_, str> {
     Cow::Owned(json.chars().map(escape).collect())
 }
 
-/// Writes to stdout. A reader that has gone away, as `head` does, ends the command quietly.
+/// Writes to stdout. Exits quietly if the reader has closed the pipe, as `head` does.
 pub fn say(text: &str) -> Result<(), CliError> {
     let text = terminal::for_out(text);
     if watch::keep(&text) {
@@ -396,27 +401,27 @@ mod tests {
     }
 
     #[test]
-    fn sizes_are_ordered_by_bytes_and_what_is_not_known_comes_last_either_way() {
+    fn sorts_sizes_by_bytes_with_unknown_values_last() {
         assert_eq!(first_column(&output(&[], Some("size"))), ["small", "middle", "large", "none"]);
         assert_eq!(first_column(&output(&[], Some("size:desc"))), ["large", "middle", "small", "none"]);
     }
 
     #[test]
-    fn columns_come_in_the_order_asked_for_and_by_any_spelling() {
+    fn selects_columns_in_order_and_by_any_spelling() {
         let shown = output(&["last-record", "ID", "topic"], None).arranged(table(true, Style::Human), &table).unwrap();
         assert_eq!(shown.headers().collect::<Vec<_>>(), ["LAST RECORD", "ID", "TOPIC"]);
         assert!(output(&["colour"], None).arranged(table(true, Style::Human), &table).is_err());
     }
 
     #[test]
-    fn documents_are_ordered_only_when_they_are_made_of_the_rows() {
+    fn sorts_documents_only_if_items_match_rows() {
         assert_eq!(output(&[], Some("topic")).order_of(&table, 4).unwrap(), Some(vec![2, 3, 1, 0]));
         assert!(output(&[], Some("topic")).order_of(&table, 3).is_err());
         assert!(output(&["topic"], None).order_of(&table, 4).is_err());
     }
 
     #[test]
-    fn a_document_has_no_control_characters_and_says_the_same() {
+    fn json_escapes_control_characters_and_round_trips() {
         let text = json_text("names", &["a\x1b[1m", "b\u{9b}1m\x7f"]).unwrap();
         assert!(!text.contains(|c: char| c.is_control() && c != '\n'), "{text}");
         let read: Value = serde_json::from_str(&text).unwrap();
@@ -424,7 +429,7 @@ mod tests {
     }
 
     #[test]
-    fn an_order_is_a_column_and_a_direction() {
+    fn parses_sort_column_and_direction() {
         assert_eq!(Sort::parse("lag-time:desc"), Ok(Sort { column: "lag-time".into(), descending: true }));
         assert!(Sort::parse("lag:down").is_err() && Sort::parse(":desc").is_err());
     }

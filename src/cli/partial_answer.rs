@@ -1,5 +1,5 @@
-//! Answers that lack a part: what can be told is shown, what cannot is a line with its reason, and the exit code says
-//! that something is missing.
+//! Partial results. A command prints what it has, reports each missing part with its reason, and signals the gap in its
+//! exit code.
 
 use super::error::{CliError, Exit};
 use logbus_client::ClientError;
@@ -7,22 +7,22 @@ use logbus_ops::OpsError;
 use logbus_ops::evidence::Evidence;
 use logbus_ops::groups::PartitionLag;
 
-/// Partitions named in a line before the rest is only counted.
+/// Maximum number of partitions to name in one error. The rest are counted.
 const NAMED: usize = 3;
 
-/// What an answer lacks.
+/// The errors for the missing parts of a result.
 #[derive(Debug, Default)]
 pub struct PartialAnswer(Vec<CliError>);
 
 impl PartialAnswer {
-    /// `subject` did not answer.
+    /// Records that the request for `subject` failed.
     pub fn add(&mut self, subject: &str, error: OpsError) {
         let error = CliError::from(error).about(subject);
-        let hint = "`logbus groups list` shows the groups there are, and who coordinates them";
+        let hint = "`logbus groups list` shows the existing groups and their coordinators";
         self.0.push(if error.has_hint() { error } else { error.with_hint(hint) });
     }
 
-    /// Who did not answer for what the cluster says of itself.
+    /// Creates an error for each node that the evidence lists as missing.
     pub fn of(evidence: &Evidence) -> PartialAnswer {
         let missing = evidence.missing.iter().map(|missing| {
             let error = CliError::failed(missing.to_string()).with_exit(Exit::Unreachable);
@@ -31,12 +31,12 @@ impl PartialAnswer {
         PartialAnswer(missing.collect())
     }
 
-    /// Something did not answer, said in one line.
+    /// Records a missing part with a one-line message.
     pub fn add_line(&mut self, what: &str) {
         self.0.push(CliError::failed(what).with_hint("`logbus health` shows what is wrong with the cluster"));
     }
 
-    /// Some partitions of a group may have no figures.
+    /// Records the group's partitions whose offsets are unavailable, if there are any.
     pub fn add_partitions<'a>(&mut self, group: &str, rows: impl IntoIterator<Item = &'a PartitionLag>) {
         let without = rows.into_iter().filter_map(|row| Some((row, row.error?, row.reason()?)));
         let without: Vec<_> = without.collect();
@@ -47,16 +47,16 @@ impl PartialAnswer {
             text.push_str(&format!(" and {} more", without.len() - NAMED));
         }
         let error = CliError::from(ClientError::refused(format!("group {group}"), *code, Some(text)));
-        let hint = "`logbus topics describe --unavailable` shows partitions without leader, and who has them";
+        let hint = "`logbus topics describe --unavailable` shows leaderless partitions and their replicas";
         self.0.push(if error.has_hint() { error } else { error.with_hint(hint) });
     }
 
-    /// Whether nothing is missing.
+    /// Returns whether nothing is missing.
     pub const fn is_empty(&self) -> bool {
         self.0.is_empty()
     }
 
-    /// Says it; `is_shown` is whether anything else was told.
+    /// Prints the errors and returns the exit code. `has_output` is whether any part of the result was printed.
     pub fn end(self, is_shown: bool) -> Exit {
         self.0.iter().for_each(CliError::print);
         match self.0.first() {
@@ -77,7 +77,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_missing_decides_the_exit_code_and_what_was_shown_how_bad_it_is() {
+    fn exit_code_depends_on_the_error_and_on_partial_output() {
         let with = |error: OpsError| PartialAnswer(vec![CliError::from(error)]);
         assert_eq!(PartialAnswer::default().end(false), Exit::Done);
         assert_eq!(with(refused("group g")).end(true), Exit::Partly);
@@ -86,7 +86,7 @@ mod tests {
     }
 
     #[test]
-    fn a_line_names_what_it_is_about_once() {
+    fn error_names_its_subject_once() {
         let said = |error: OpsError| CliError::from(error).about("group g").to_string();
         assert_eq!(said(refused("cannot describe group g")).matches("group g").count(), 1);
         let silent = ClientError::Unreachable { tried: vec![("h:1".into(), "refused".into())] };

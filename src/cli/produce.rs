@@ -9,49 +9,50 @@ use super::{display, note};
 use logbus_cli_common::lines;
 use logbus_cli_common::lines::LineTooLong;
 use logbus_client::{Cluster, Producer, ProducerConfig, ProducerRecord};
+use logbus_model::plural;
 
 /// A line's key and value; `None` is null.
 type KeyAndValue<'a> = (Option<&'a [u8]>, Option<&'a [u8]>);
 
-/// Send lines of stdin, or of a file, as records
+/// Produce records from the lines of stdin or a file
 #[derive(Debug, clap::Args)]
 pub struct Args {
-    /// The topic
+    /// Topic to write to
     topic: String,
-    /// Read this file instead of stdin; a line ends at a line feed, a carriage return or both
+    /// Read this file instead of stdin; lines may end with LF, CR or CRLF
     #[arg(short, long, value_name = "FILE")]
     file: Option<PathBuf>,
-    /// What stands between key and value; every line must have it
+    /// Separator between key and value; every line must contain it
     #[arg(short = 'k', long, value_name = "TEXT")]
     key_separator: Option<String>,
-    /// One key for all lines
+    /// Key for all records
     #[arg(long, value_name = "TEXT", conflicts_with = "key_separator")]
     key: Option<String>,
-    /// Send to this partition, whatever the key
-    #[arg(short, long, value_name = "P")]
+    /// Send all records to this partition, regardless of key
+    #[arg(short, long, value_name = "PARTITION")]
     partition: Option<i32>,
-    /// Header of every record; may be repeated
+    /// Add a header to every record; may be repeated
     #[arg(short = 'H', long = "header", value_name = "NAME=VALUE", value_parser = super::configs::parse_pair)]
     headers: Vec<(String, String)>,
-    /// Text that stands for null
+    /// Text that represents a null key or value
     #[arg(long, value_name = "TEXT")]
     null: Option<String>,
-    /// none, gzip, snappy, lz4, zstd
+    /// Compression codec: none, gzip, snappy, lz4 or zstd
     #[arg(short = 'z', long, value_name = "CODEC")]
     compression: Option<String>,
-    /// How long a batch waits for more [default: 5ms]
+    /// Time to wait for more records before sending a batch [default: 5ms]
     #[arg(long, value_name = "TIME", value_parser = display::parse_duration)]
     linger: Option<Duration>,
-    /// Bytes of a batch before compression [default: 256KiB]
+    /// Batch size before compression [default: 256KiB]
     #[arg(long, value_name = "SIZE", value_parser = display::parse_size)]
     batch_size: Option<u64>,
-    /// all, 1 or 0
+    /// Required acknowledgments: all, 1 or 0
     #[arg(long, value_name = "ACKS")]
     acks: Option<String>,
-    /// Producer setting by its Java name; may be repeated
+    /// Set a producer property; may be repeated
     #[arg(short = 'X', long = "property", value_name = "NAME=VALUE", value_parser = super::configs::parse_pair)]
     properties: Vec<(String, String)>,
-    /// Say nothing when done
+    /// Do not print the summary
     #[arg(short, long)]
     quiet: bool,
     #[command(flatten)]
@@ -62,7 +63,7 @@ impl Args {
     /// Runs the command.
     pub fn run(self) -> Result<Exit, CliError> {
         let (client, mut properties) = self.connect.settings()?;
-        // A stream of lines fills larger batches than the Java default, at no cost to who types by hand.
+        // Use larger batches than the Java default. Piped input fills them, and interactive input is no slower.
         if properties.get("batch.size").is_none() {
             properties.set("batch.size", "262144");
         }
@@ -88,8 +89,8 @@ impl Args {
         let sent = block_on(self.send_all(producer, max_request_size))??;
         if !self.quiet {
             note!(
-                "sent {} records, {}, in {}",
-                display::grouped(sent.records as i64),
+                "sent {} ({}) in {}",
+                plural(display::grouped(sent.records as i64), "record"),
                 display::size(sent.bytes as i64),
                 display::duration(started.elapsed()),
             );
@@ -98,11 +99,11 @@ impl Args {
     }
 
     async fn send_all(&self, mut producer: Producer, max_request_size: usize) -> Result<Sent, CliError> {
-        // A topic that is not there is said before anybody types a line.
+        // Report a missing topic before the user types anything.
         producer.prepare(&self.topic).await?;
         let mut sent = Sent::default();
         let read = self.send_lines(&mut producer, max_request_size, &mut sent).await;
-        // What was read before a line that cannot be sent is sent all the same.
+        // If a line cannot be sent, still deliver the lines before it.
         let flushed = producer.flush().await;
         if let Some(failure) = flushed.err().or_else(|| producer.failure().cloned()) {
             return Err(undelivered(failure, &producer));
@@ -112,10 +113,10 @@ impl Args {
             Err(error) if sent.lines == 0 => Err(error),
             Err(error) => {
                 let before = match sent.records {
-                    0 => "no line was sent".to_owned(),
-                    1 => "the line before it was sent; it and what follows were not".to_owned(),
+                    0 => "no lines were sent".to_owned(),
+                    1 => "the previous line was sent; this line and the rest were not".to_owned(),
                     n => format!(
-                        "the {} lines before it were sent; it and what follows were not",
+                        "the previous {} lines were sent; this line and the rest were not",
                         display::grouped(n as i64)
                     ),
                 };
@@ -160,14 +161,14 @@ impl Args {
                 let line_number = sent.lines;
                 if lines::is_cut(line, file) {
                     note!("line {line_number} was not sent: {}", lines::CUT);
-                    note!("hint: -f FILE, or a pipe, takes lines of any length");
+                    note!("hint: use -f FILE or a pipe for longer lines");
                     sent.cut += 1;
                     continue;
                 }
                 if all_text && !is_text && std::str::from_utf8(line).is_err() {
                     all_text = false;
                     if !self.quiet {
-                        note!("note: line {line_number} is not UTF-8; bytes are sent as they are");
+                        note!("note: line {line_number} is not valid UTF-8; its bytes are sent unchanged");
                     }
                 }
                 let (key, value) = self.split(line, line_number)?;
@@ -195,10 +196,10 @@ impl Args {
             Some(at) => Ok((null(&line[..at]), null(&line[at + separator.len()..]))),
             None => {
                 let shown: String = String::from_utf8_lossy(line).chars().take(60).collect();
-                Err(CliError::failed(format!("line {number} has no key: there is no `{separator}` in `{shown}`"))
-                    .with_hint(
-                        "--key-separator names what stands between key and value; leave it out for lines without key",
-                    ))
+                Err(CliError::failed(format!(
+                    "line {number} has no key: separator `{separator}` not found in `{shown}`"
+                ))
+                .with_hint("check --key-separator, or omit it if the lines have no keys"))
             }
         }
     }
@@ -206,10 +207,10 @@ impl Args {
 
 #[derive(Default)]
 struct Sent {
-    /// Lines that were read.
+    /// Number of lines read.
     lines: u64,
     records: u64,
-    /// Lines that a terminal cut, which are not sent.
+    /// Number of lines that the terminal truncated, which are not sent.
     cut: u64,
     bytes: u64,
 }
@@ -218,7 +219,10 @@ fn undelivered(error: logbus_client::ClientError, producer: &Producer) -> CliErr
     let done = producer.delivered();
     let error = CliError::from(error);
     if done > 0 {
-        error.with_details(vec![format!("{} records were acknowledged before", display::grouped(done as i64))])
+        error.with_details(vec![format!(
+            "{} acknowledged before the error",
+            plural(display::grouped(done as i64), "record")
+        )])
     } else {
         error
     }
@@ -247,13 +251,13 @@ mod tests {
     }
 
     #[test]
-    fn a_line_without_the_separator_is_named() {
+    fn rejects_a_line_without_the_separator() {
         let args = args(&["--key-separator", ":"]);
         assert!(args.split(b"plain", 7).is_err());
     }
 
     #[test]
-    fn the_null_text_stands_for_no_key_and_no_value() {
+    fn null_marker_produces_a_null_value() {
         let args = args(&["--key-separator", ":", "--null", "NULL"]);
         assert_eq!(args.split(b"k:NULL", 1).unwrap(), (Some(&b"k"[..]), None));
     }

@@ -1,4 +1,4 @@
-//! A line on stderr while a command asks or watches: for a person at a terminal alone, and gone before the answer comes.
+//! A spinner on stderr for slow operations. It appears only on a terminal and is cleared before the result is printed.
 
 use std::future::Future;
 use std::pin::pin;
@@ -9,12 +9,12 @@ use indicatif::{ProgressBar, ProgressStyle};
 use super::watch;
 use logbus_cli_common::terminal;
 
-/// What is answered within this time needs no line.
+/// Delay before the spinner appears.
 const A_MOMENT: Duration = Duration::from_millis(300);
-/// Time between two pictures.
+/// Interval between redraws.
 const BEAT: Duration = Duration::from_millis(100);
 
-/// Waits for `operation`, and says what it is `doing` and for how long once that takes more than a moment.
+/// Awaits `operation`. If it is slow, shows `activity` and the elapsed time.
 pub async fn shown<T>(doing: &str, operation: impl Future<Output = T>) -> T {
     let mut operation = pin!(operation);
     // `--watch` draws over the whole screen.

@@ -1,4 +1,4 @@
-//! Tables without borders: a header row, two spaces between columns, numbers to the right.
+//! Borderless tables, with a header row, two spaces between columns and right-aligned numbers.
 
 use std::borrow::Cow;
 
@@ -8,12 +8,12 @@ use super::display::EMPTY;
 use logbus_cli_common::terminal;
 use logbus_ops::csv::{self, Quotes};
 
-/// Which side of its column a value keeps to.
+/// The alignment of a column.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Side {
-    /// Words.
+    /// Left-aligned, for text.
     Left,
-    /// Numbers.
+    /// Right-aligned, for numbers.
     Right,
 }
 
@@ -25,7 +25,7 @@ pub struct Table {
 }
 
 impl Table {
-    /// An empty table; a header that begins with `>` heads a column of numbers.
+    /// Creates an empty table. A header that starts with `>` marks a right-aligned, numeric column.
     pub fn new(columns: &[&str]) -> Table {
         let column = |name: &&str| match name.strip_prefix('>') {
             Some(name) => (name.to_owned(), Side::Right),
@@ -40,37 +40,37 @@ impl Table {
         self.rows.push(cells.into_iter().map(cell).collect());
     }
 
-    /// Whether there are no rows.
+    /// Returns the number of rows.
     pub fn len(&self) -> usize {
         self.rows.len()
     }
 
-    /// Whether there is no row.
+    /// Returns whether the table has no rows.
     pub fn is_empty(&self) -> bool {
         self.rows.is_empty()
     }
 
-    /// The names of the columns.
+    /// Returns the column names.
     pub fn headers(&self) -> impl Iterator<Item = &str> {
         self.columns.iter().map(|(name, _)| name.as_str())
     }
 
-    /// Columns and rows as they are, for who draws them.
+    /// Returns the columns and rows, for callers that draw the table themselves.
     pub fn into_parts(self) -> (Vec<(String, Side)>, Vec<Vec<String>>) {
         (self.columns, self.rows)
     }
 
-    /// The cells of one column, from the top.
+    /// Returns the cells of one column, from top to bottom.
     pub fn column(&self, index: usize) -> impl Iterator<Item = &str> {
         self.rows.iter().map(move |row| row.get(index).map_or("", String::as_str))
     }
 
-    /// Puts the rows in the order of these indexes.
+    /// Reorders the rows by the given indexes.
     pub fn reorder(&mut self, order: &[usize]) {
         self.rows = order.iter().filter_map(|&i| self.rows.get(i).cloned()).collect();
     }
 
-    /// The same rows with these columns only.
+    /// Returns a copy with only the given columns.
     #[must_use]
     pub fn with_columns(&self, chosen: &[usize]) -> Table {
         let cells = |row: &Vec<String>| chosen.iter().map(|&i| row.get(i).cloned().unwrap_or_default()).collect();
@@ -80,8 +80,8 @@ impl Table {
         }
     }
 
-    /// The table as comma-separated values (RFC 4180, but for lines that end as all lines here do). What a spreadsheet would
-    /// compute stays text; in a column of numbers are our own.
+    /// Renders the table as CSV (RFC 4180, but with LF line endings). Text that a spreadsheet would evaluate as a
+    /// formula is escaped, except signed values in numeric columns, which logbus generates itself.
     pub fn csv(&self, headers: bool) -> String {
         let line = |row: &Vec<String>| {
             let cells = row.iter().zip(&self.columns).map(|(text, (_, side))| match side {
@@ -96,17 +96,17 @@ impl Table {
         head.into_iter().chain(self.rows.iter().map(line)).collect()
     }
 
-    /// The table as text, without blanks at the ends of lines.
+    /// Renders the table as text, without trailing spaces.
     pub fn render(&self) -> String {
         self.render_with(true)
     }
 
-    /// The table as text, with or without the line of names.
+    /// Renders the table as text, with or without the header row.
     pub fn render_with(&self, headers: bool) -> String {
         self.grid(headers, terminal::cell)
     }
 
-    /// The same, with `shown` for what others named: widths are those of what is shown.
+    /// Renders the table after passing each cell through `escape`, so that column widths match the escaped text.
     fn grid(&self, headers: bool, shown: impl Fn(&str) -> Cow<'_, str>) -> String {
         if !headers && self.rows.is_empty() {
             return String::new();
@@ -142,7 +142,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn columns_are_two_blanks_apart_and_numbers_stand_right() {
+    fn separates_columns_by_two_spaces_and_right_aligns_numbers() {
         let mut table = Table::new(&["TOPIC", ">PARTITIONS", "STATE"]);
         table.row(["clicks".into(), "6".into(), "ok".into()]);
         table.row(["a-longer-name".into(), "12".into(), String::new()]);
@@ -156,7 +156,7 @@ mod tests {
     }
 
     #[test]
-    fn csv_quotes_what_would_end_a_field() {
+    fn csv_quotes_special_characters() {
         let mut table = Table::new(&["NAME", ">N"]);
         table.row(["plain".into(), "1".into()]);
         table.row(["a,b".into(), "say \"x\"".into()]);
@@ -166,7 +166,7 @@ mod tests {
     }
 
     #[test]
-    fn a_spreadsheet_does_not_compute_what_others_named() {
+    fn csv_escapes_spreadsheet_formulas() {
         let mut table = Table::new(&["GROUP", ">CHANGE"]);
         table.row(["=1+2".into(), "-7".into()]);
         table.row(["-x,y".into(), "+5 skipped".into()]);
@@ -174,7 +174,7 @@ mod tests {
     }
 
     #[test]
-    fn columns_stand_where_they_do_without_what_would_steer_a_terminal() {
+    fn columns_stay_aligned_when_control_characters_are_escaped() {
         let mut table = Table::new(&["GROUP", ">LAG"]);
         table.row(["x\x1b[31mred\n".into(), "5".into()]);
         table.row(["plain".into(), "17".into()]);

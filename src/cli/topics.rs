@@ -14,27 +14,27 @@ use super::error::{CliError, Exit};
 use logbus_model::{ErrorCode, SuggestedCommand};
 use logbus_ops::{Outcome, Refusal};
 
-/// The verbs.
+/// The `topics` subcommands.
 #[derive(Debug, Subcommand)]
 pub enum Verb {
-    /// List topics with size and state
+    /// List topics with their size and state
     List(list::Args),
-    /// Show partitions, settings and what is wrong
+    /// Show a topic's partitions, configs and problems
     Describe(describe::Args),
     /// Show hot partitions and hot keys
     Skew(skew::Args),
     /// Create topics
     Create(create::Args),
-    /// Add partitions to a topic, or change its replication factor
+    /// Change a topic's partition count, replication factor or configs
     Alter(alter::Args),
     /// Delete topics and their records
     Delete(delete::Args),
-    /// Delete the oldest records of a topic, up to an offset or a time
+    /// Delete a topic's oldest records, up to an offset or a time
     Trim(trim::Args),
 }
 
 impl Verb {
-    /// Runs the verb.
+    /// Runs the subcommand.
     pub fn run(self) -> Result<Exit, CliError> {
         match self {
             Verb::List(args) => args.run(),
@@ -48,7 +48,7 @@ impl Verb {
     }
 }
 
-/// Prints what was refused and sums up: all done, some, none.
+/// Prints the failures and returns the exit code for all, some or none having succeeded.
 fn sum_up<T>(verb: &str, outcomes: &[Outcome<T>]) -> Exit {
     let mut refused = 0;
     for outcome in outcomes {
@@ -64,9 +64,9 @@ fn sum_up<T>(verb: &str, outcomes: &[Outcome<T>]) -> Exit {
     }
 }
 
-/// A refusal with what helps.
+/// Converts a broker's error into a command error with a hint.
 pub(super) fn refusal_of(verb: &str, name: &str, refusal: &Refusal) -> CliError {
-    let error = CliError::failed(format!("cannot {verb} {name}: {}", first_line(refusal.text())));
+    let error = CliError::failed(format!("cannot {verb} topic {name}: {}", first_line(refusal.text())));
     match hint(refusal, name) {
         Some(hint) => error.with_hint(hint),
         None => error,
@@ -80,16 +80,20 @@ fn first_line(text: &str) -> &str {
 fn hint(refusal: &Refusal, name: &str) -> Option<String> {
     Some(match refusal.code {
         ErrorCode::TopicAlreadyExists => {
-            format!("`{}` shows it; --if-not-exists accepts it", SuggestedCommand::new("topics describe").arg(name))
+            format!(
+                "`{}` shows the topic; add --if-not-exists to ignore this error",
+                SuggestedCommand::new("topics describe").arg(name)
+            )
         }
-        ErrorCode::UnknownTopicOrPartition => "`logbus topics list` shows the topics there are".into(),
+        ErrorCode::UnknownTopicOrPartition => "`logbus topics list` shows the existing topics".into(),
         ErrorCode::InvalidReplicationFactor => {
-            "--replication-factor 1, or start more brokers; `logbus brokers list` shows those there are".into()
+            "use --replication-factor 1, or start more brokers; `logbus brokers list` shows the available brokers"
+                .into()
         }
-        ErrorCode::InvalidPartitions => "partitions can only be added, one at least".into(),
+        ErrorCode::InvalidPartitions => "the partition count must be at least 1, and can only be increased".into(),
         ErrorCode::InvalidConfig => {
             let describe = SuggestedCommand::new("configs describe").option("--topic", name).flag("--all");
-            format!("`{describe}` shows names and values")
+            format!("`{describe}` shows the config names and values")
         }
         ErrorCode::TopicDeletionDisabled => "delete.topic.enable is false on the brokers".into(),
         _ => return None,

@@ -13,47 +13,47 @@ use logbus_client::Cluster;
 use logbus_ops::OpsError;
 use logbus_ops::wait::{self, Condition};
 
-/// Wait until the cluster, a topic or a group is as it should be; exit code 5 if it is not in time
+/// Wait for a condition; exit code 5 on timeout
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
 Conditions:
   healthy                no check of `logbus health` fails
-  topic-ready TOPIC…     the topics are there, every partition with a leader
-  topic-gone TOPIC…      the topics are not there any more
+  topic-ready TOPIC…     the topics exist and every partition has a leader
+  topic-gone TOPIC…      the topics no longer exist
   in-sync [TOPIC…]       every replica is in sync
   group-empty GROUP…     the groups have no members
   group-stable GROUP…    the groups have members and are not rebalancing
-  lag-below=N GROUP…     each group has at most N records left
-  brokers=N              at least N brokers serve
-  no-moves               no reassignment is under way
-  can-restart=ID         broker ID can be restarted without anybody noticing
-  recovered=ID           broker ID serves again, and is in sync wherever it has a replica
+  lag-below=N GROUP…     each group lags by at most N records
+  brokers=N              at least N brokers are available
+  no-moves               no reassignment is in progress
+  can-restart=ID         broker ID can be restarted safely
+  recovered=ID           broker ID is available and all its replicas are in sync
 
 Examples:
-  logbus wait --until brokers=1 --timeout 30s          a broker that is still starting is waited for too
+  logbus wait --until brokers=1 --timeout 30s          also waits for a broker that is starting
   logbus wait --until in-sync clicks --timeout 10m
   logbus wait --until lag-below=1000 billing && echo caught up")]
 pub struct Args {
-    /// What to wait for; see below
+    /// Condition to wait for; see the list below
     #[arg(long, value_name = "CONDITION")]
     until: String,
-    /// The topics or groups that the condition is about
+    /// Topics or groups that the condition applies to
     #[arg(value_name = "NAME")]
     names: Vec<String>,
-    /// Time between two looks
+    /// Time between checks
     #[arg(long, value_name = "TIME", default_value = "1s", value_parser = display::parse_duration)]
     interval: Duration,
-    /// Say nothing when it holds
+    /// Print nothing on success
     #[arg(short, long)]
     quiet: bool,
     #[command(flatten)]
     connect: Connect,
 }
 
-/// Time for the answer to the last look.
+/// Minimum timeout for the last poll.
 const LAST_LOOK: Duration = Duration::from_millis(200);
 
-/// The condition that the words mean.
+/// Parses a condition and its names.
 fn parse(until: &str, names: &[String]) -> Result<Condition, CliError> {
     let (word, number) = match until.split_once('=') {
         Some((word, number)) => (word, Some(number)),
@@ -61,14 +61,14 @@ fn parse(until: &str, names: &[String]) -> Result<Condition, CliError> {
     };
     let of = |make: fn(Vec<String>) -> Condition, what: &str| {
         if names.is_empty() {
-            Err(CliError::usage(format!("{word} of what? name {what}")))
+            Err(CliError::usage(format!("condition {word} requires {what} name")))
         } else {
             Ok(make(names.to_vec()))
         }
     };
     let n = || -> Result<u64, CliError> {
         let parsed = number.and_then(|n| n.trim().replace(['_', ','], "").parse().ok());
-        parsed.ok_or_else(|| CliError::usage(format!("`{until}` lacks a number: write {word}=N")))
+        parsed.ok_or_else(|| CliError::usage(format!("condition `{until}` requires a number: use {word}=N")))
     };
     let small = || n().and_then(|n| i32::try_from(n).map_err(|_| CliError::usage(format!("{n} is too large"))));
     let condition = match word {
@@ -87,7 +87,7 @@ fn parse(until: &str, names: &[String]) -> Result<Condition, CliError> {
         "no-moves" => Condition::NoMoves,
         "can-restart" => Condition::CanRestart(small()?),
         "recovered" => Condition::Recovered(small()?),
-        _ => return Err(CliError::usage(format!("there is no condition `{until}`"))),
+        _ => return Err(CliError::usage(format!("unknown condition `{until}`"))),
     };
     let takes_number = matches!(word, "lag-below" | "brokers" | "can-restart" | "recovered");
     let takes_names = matches!(
@@ -100,34 +100,34 @@ fn parse(until: &str, names: &[String]) -> Result<Condition, CliError> {
             | Condition::LagBelow(..)
     );
     if number.is_some() && !takes_number {
-        return Err(CliError::usage(format!("{word} takes no number")));
+        return Err(CliError::usage(format!("condition {word} does not take a number")));
     }
     if !names.is_empty() && !takes_names {
-        return Err(CliError::usage(format!("{word} is about no names: leave out {}", names.join(" "))));
+        return Err(CliError::usage(format!("condition {word} does not take names: remove {}", names.join(" "))));
     }
     Ok(condition)
 }
 
-/// Where to look when it does not come about.
+/// Returns the hint to show when a condition is not met in time.
 fn next(condition: &Condition) -> &'static str {
     match condition {
         Condition::Healthy => "`logbus health` shows all checks",
-        Condition::TopicReady(_) | Condition::TopicGone(_) => "`logbus topics list` shows the topics there are",
-        Condition::InSync(_) => "`logbus isr` shows who is behind, and why",
+        Condition::TopicReady(_) | Condition::TopicGone(_) => "`logbus topics list` shows the existing topics",
+        Condition::InSync(_) => "`logbus isr` shows which replicas are behind, and why",
         Condition::GroupEmpty(_) | Condition::GroupStable(_) => {
-            "`logbus groups describe GROUP --members` shows who is in it"
+            "`logbus groups describe GROUP --members` shows the members"
         }
-        Condition::LagBelow(..) => "`logbus lag GROUP` shows whether it catches up, and when",
+        Condition::LagBelow(..) => "`logbus lag GROUP` shows whether and when the group will catch up",
         Condition::Brokers(_) => "`logbus brokers list` shows the brokers and their state",
-        Condition::NoMoves => "`logbus partitions reassign status` shows how far moves are",
+        Condition::NoMoves => "`logbus partitions reassign status` shows the progress of reassignments",
         Condition::Recovered(_) => {
-            "`logbus brokers list` shows whether it serves, `logbus isr` which replicas are behind"
+            "`logbus brokers list` shows the broker's state, and `logbus isr` shows which replicas are behind"
         }
         Condition::CanRestart(_) => "`logbus brokers can-restart ID` shows the reasons",
     }
 }
 
-/// A line that changes, on a terminal alone.
+/// A status line that is drawn only on a terminal.
 struct Line(Option<ProgressBar>);
 
 impl Line {
@@ -167,22 +167,22 @@ impl Args {
                 Ok(Exit::Done)
             }
             Err(Ended::Not(why)) => {
-                let error = CliError::failed(format!("not {} after {waited}: {why}", self.until));
+                let error = CliError::failed(format!("timed out waiting for {} after {waited}: {why}", self.until));
                 Err(error.with_exit(Exit::ConditionFails).with_hint(next(&condition)))
             }
             Err(Ended::Error(e)) => Err(e.into()),
         }
     }
 
-    /// Asks until it holds or the time is over. A cluster that is not reached may be on its way up; only at the end it
-    /// is an error.
+    /// Polls until the condition is met or the timeout expires. An unreachable cluster may still be starting, so that
+    /// is an error only at the deadline.
     async fn wait(&self, cluster: &Cluster, condition: &Condition, begun: Instant) -> Result<(), Ended> {
         let bar = takes_bars().then(ProgressBar::new_spinner);
         let line = Line(bar);
         let deadline = begun + self.connect.timeout();
         let mut last: Option<Ended> = None;
         loop {
-            // The last look, at the end of the time, has a moment for its answer.
+            // Give the last poll, at the deadline, some time to complete.
             let left = deadline.saturating_duration_since(Instant::now()).max(LAST_LOOK);
             let asked = tokio::time::timeout(left, wait::holds(cluster, condition)).await;
             match asked {
@@ -208,7 +208,7 @@ impl Args {
 
     fn silent(&self, cluster: &Cluster) -> OpsError {
         let broker = cluster.config().bootstrap.join(",");
-        logbus_client::ClientError::TimedOut { what: "the question", broker, after: self.connect.timeout() }.into()
+        logbus_client::ClientError::TimedOut { what: "the status check", broker, after: self.connect.timeout() }.into()
     }
 }
 
@@ -226,7 +226,7 @@ mod tests {
     }
 
     #[test]
-    fn conditions_are_words_with_numbers_and_names_where_they_need_them() {
+    fn parses_conditions_with_numbers_and_names() {
         assert_eq!(parsed("healthy", &[]).unwrap(), Condition::Healthy);
         assert_eq!(parsed("lag-below=1000", &["g"]).unwrap(), Condition::LagBelow(vec!["g".into()], 1_000));
         assert_eq!(parsed("in-sync", &[]).unwrap(), Condition::InSync(vec![]));

@@ -1,5 +1,5 @@
-//! `--watch`: the same command again and again, each answer drawn over the last. While it is on, what a command says
-//! goes into a frame that is drawn whole, so that nothing flickers.
+//! `--watch`, which reruns a command and redraws its output. The output is buffered into a frame and drawn at once to
+//! avoid flicker.
 
 use std::io::Write as _;
 use std::process::ExitCode;
@@ -12,10 +12,10 @@ use super::error::{CliError, Exit};
 use logbus_cli_common::terminal;
 use logbus_model::TimestampMs;
 
-/// The id of the option in the command table.
+/// The clap id of the option.
 pub const OPTION: &str = "watch";
 
-/// Shorter than this, the answers of one round run into those of the next.
+/// Minimum interval. With a shorter one, each run would start before the previous one's responses arrive.
 const SHORTEST: Duration = Duration::from_millis(100);
 
 #[derive(Default)]
@@ -26,27 +26,27 @@ struct Frame {
 
 static FRAME: Mutex<Option<Frame>> = Mutex::new(None);
 
-/// Reads an interval.
+/// Parses an interval, raising it to the minimum.
 pub fn parse_interval(text: &str) -> Result<Duration, String> {
     display::parse_duration(text).map(|interval| interval.max(SHORTEST))
 }
 
-/// Whether the answers are frames.
+/// Returns whether output is being captured into a frame.
 pub fn is_on() -> bool {
     FRAME.lock().is_some()
 }
 
-/// Takes what goes to stdout into the frame; `false` when there is none.
+/// Appends stdout text to the current frame. Returns `false` if there is no frame.
 pub fn keep(text: &str) -> bool {
     FRAME.lock().as_mut().map(|frame| frame.out.push_str(text)).is_some()
 }
 
-/// Takes a line for stderr into the frame; `false` when there is none.
+/// Appends a stderr line to the current frame. Returns `false` if there is no frame.
 pub fn keep_note(line: &str) -> bool {
     FRAME.lock().as_mut().map(|frame| frame.err.push_str(line)).is_some()
 }
 
-/// Writes to stdout itself.
+/// Writes directly to stdout.
 pub fn write_out(text: &str) -> Result<(), CliError> {
     let mut out = std::io::stdout().lock();
     match out.write_all(text.as_bytes()).and_then(|()| out.flush()) {
@@ -55,7 +55,7 @@ pub fn write_out(text: &str) -> Result<(), CliError> {
     }
 }
 
-/// Runs a command until Ctrl-C. What fails at once is wrong for good; what fails later is shown, and tried again.
+/// Runs a command repeatedly until Ctrl-C. An error in the first run is fatal. Later errors are shown and retried.
 pub fn repeat(every: Duration, title: &str, mut run: impl FnMut() -> Result<Exit, CliError>) -> ExitCode {
     end_with_ctrl_c();
     let screen = terminal::can_draw();
@@ -97,7 +97,8 @@ fn heading(every: Duration, title: &str) -> String {
     format!("every {}   {}   {}", display::duration(every), terminal::cell(title), display::time(TimestampMs::now().0))
 }
 
-/// The frame over the one before: from the corner, each line cleared behind its text, the rest of the screen cleared.
+/// Returns the text that overwrites the previous frame: move to the top left, clear the end of each line, then clear
+/// the rest of the screen.
 fn drawing(heading: &str, frame: &Frame, first: bool) -> String {
     let mut text = String::from(if first { "\x1b[2J\x1b[H" } else { "\x1b[H" });
     for line in std::iter::once(heading).chain([""]).chain(frame.out.lines()).chain(frame.err.lines()) {
@@ -108,14 +109,14 @@ fn drawing(heading: &str, frame: &Frame, first: bool) -> String {
     text
 }
 
-/// The frame for a reader that is no terminal: after an empty line, unless lines or documents are what it reads.
+/// Returns a frame for non-terminal output. Frames are separated by an empty line, except JSON and YAML documents.
 fn between(frame: &Frame, first: bool) -> String {
     let is_document = frame.out.starts_with(['{', '[']) || frame.out.starts_with("---");
     let gap = if first || is_document { "" } else { "\n" };
     format!("{gap}{}", frame.out)
 }
 
-/// Ctrl-C is how watching ends, and no failure.
+/// Exits with code 0 on Ctrl-C, which is the normal way to stop watching.
 fn end_with_ctrl_c() {
     std::thread::spawn(|| {
         let ended = super::connect::block_on(tokio::signal::ctrl_c());
@@ -130,14 +131,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_frame_covers_the_one_before_line_by_line() {
+    fn frame_overwrites_the_previous_one() {
         let frame = Frame { out: "A\nB\n".into(), err: "note\n".into() };
         let drawn = drawing("every 2s", &frame, false);
         assert_eq!(drawn, "\x1b[Hevery 2s\x1b[K\r\n\x1b[K\r\nA\x1b[K\r\nB\x1b[K\r\nnote\x1b[K\r\n\x1b[J");
     }
 
     #[test]
-    fn intervals_are_not_shorter_than_an_answer_takes() {
+    fn raises_short_intervals_to_the_minimum() {
         assert_eq!(parse_interval("0"), Ok(SHORTEST));
         assert_eq!(parse_interval("5s"), Ok(Duration::from_secs(5)));
     }

@@ -1,8 +1,8 @@
-//! YAML, written from JSON values: block style, and quotes only where a reader would take a plain word for another thing.
+//! Writes JSON values as block-style YAML. Strings are quoted only where a parser could misread them.
 
 use serde_json::Value;
 
-/// The value as a YAML document.
+/// Renders a value as a YAML document.
 pub fn write(value: &Value) -> String {
     let mut text = String::new();
     match value {
@@ -15,7 +15,7 @@ pub fn write(value: &Value) -> String {
     text
 }
 
-/// Whether it stands on the line of its key.
+/// Returns whether a value is written on the same line as its key.
 fn is_leaf(value: &Value) -> bool {
     match value {
         Value::Object(map) => map.is_empty(),
@@ -29,7 +29,7 @@ fn block(text: &mut String, value: &Value, depth: usize) {
     match value {
         Value::Object(map) => {
             for (i, (key, value)) in map.iter().enumerate() {
-                // The first key of an element of a list stands behind its dash.
+                // The first key of a list item follows the dash on the same line.
                 if i > 0 || !text.ends_with("- ") {
                     text.push_str(&indent);
                 }
@@ -56,7 +56,7 @@ fn block(text: &mut String, value: &Value, depth: usize) {
     }
 }
 
-/// What stands behind a key: on its line, or on the lines below it.
+/// Writes a key's value, on the same line or as a nested block.
 fn below(text: &mut String, value: &Value, depth: usize) {
     if is_leaf(value) {
         text.push(' ');
@@ -81,7 +81,7 @@ fn word(text: &mut String, s: &str) {
     if is_plain(s) {
         text.push_str(s);
     } else {
-        // JSON's quoted strings are YAML's, but for DEL and the controls above it.
+        // A quoted JSON string is valid YAML, except that DEL and the control characters above it must be escaped.
         let quoted = Value::String(s.to_owned()).to_string();
         for c in quoted.chars() {
             match c {
@@ -94,7 +94,7 @@ fn word(text: &mut String, s: &str) {
     }
 }
 
-/// Whether every reader of YAML 1.1 or 1.2 takes it for that string.
+/// Returns whether every YAML 1.1 and 1.2 parser reads `s` as a string without quotes.
 fn is_plain(s: &str) -> bool {
     const WORDS: [&str; 13] = ["y", "n", "yes", "no", "on", "off", "true", "false", "null", "nan", "inf", "~", "none"];
     let begins = |c: char| c.is_ascii_alphabetic() || c == '_' || c == '/';
@@ -102,7 +102,7 @@ fn is_plain(s: &str) -> bool {
     s.starts_with(begins)
         && s.chars().all(goes_on)
         && !s.ends_with([' ', ':'])
-        // Only a colon before a blank ends a key.
+        // A colon ends a key only if a space follows it.
         && !s.contains(": ")
         && !WORDS.contains(&s.to_ascii_lowercase().as_str())
 }
@@ -113,7 +113,7 @@ mod tests {
     use serde_json::json;
 
     #[test]
-    fn maps_and_lists_nest_by_two_blanks() {
+    fn indents_maps_and_lists_by_two_spaces() {
         let value = json!({"schema": 1, "data": [{"name": "clicks", "isr": [1, 2], "configs": {}}, {"name": "x"}], "empty": []});
         assert_eq!(
             write(&value),
@@ -123,7 +123,7 @@ mod tests {
     }
 
     #[test]
-    fn words_that_mean_something_else_are_quoted() {
+    fn quotes_ambiguous_strings() {
         for quoted in
             ["", "no", "Null", "12", "1e3", "-", "a: b", "a:", "a #b", "x\ny", " x", "x ", "*", "2024-01-01", "0x1f"]
         {
@@ -135,9 +135,8 @@ mod tests {
         assert_eq!(write(&json!("\u{85}")), "\"\\u0085\"\n");
     }
 
-    /// A reader of YAML reads back what was written.
     #[test]
-    fn what_is_written_reads_back() {
+    fn output_round_trips_through_a_yaml_parser() {
         let value = json!({
             "": "empty", "a b": [null, true, -1, 2.5, "null", "Ünïcode", "tab\t", "#", {"deep": [[], {}, [{"x": "~"}]]}],
             "yes": "no", "k:v": "- x", "k:": "x:y", "multi": "one\ntwo\n", "quote": "\"'\\"

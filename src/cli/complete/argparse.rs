@@ -1,4 +1,4 @@
-//! What a line of a Kafka-named tool asks for that argparse4j parses: options, and commands with options of their own.
+//! Completion for the Kafka-named tools that use argparse4j, which have options and subcommands.
 
 use super::Candidate;
 use super::line::{Asked, Live, Values};
@@ -6,7 +6,7 @@ use logbus_kafka_tools::grammar::argparse::{Argument, Parser, Takes};
 use logbus_kafka_tools::grammar::commands::Command;
 use logbus_model::SortRows as _;
 
-/// Finds what a line asks for; the tool's name is the first of at least two words.
+/// Works out what to complete. `words` has at least two elements and starts with the tool's name.
 pub(super) fn asked(mut parser: &'static Parser, mut commands: &'static [Command], words: &[String]) -> Asked {
     let word = words.last().cloned().unwrap_or_default();
     let (mut given, mut pending) = (Vec::new(), None);
@@ -48,7 +48,7 @@ fn find(parser: &Parser, flag: &str) -> Option<&'static Argument> {
     parser.arguments.iter().find(|argument| argument.flags.contains(&flag))
 }
 
-/// The long spelling, without dashes.
+/// Returns the long option name, without dashes.
 fn name(argument: &Argument) -> &'static str {
     let long = argument.flags.iter().find_map(|flag| flag.strip_prefix("--"));
     long.unwrap_or_else(|| argument.flags[0].trim_start_matches('-'))
@@ -89,7 +89,7 @@ mod tests {
     }
 
     #[test]
-    fn commands_and_their_own_options_are_offered_where_they_stand() {
+    fn completes_subcommands_and_their_options() {
         assert_eq!(offered("kafka-storage.sh r"), ["random-uuid"]);
         assert_eq!(offered("kafka-features.sh --bootstrap-server a:1 desc"), ["describe"]);
         assert_eq!(offered("kafka-storage format --cluster"), ["--cluster-id"]);
@@ -99,7 +99,7 @@ mod tests {
     }
 
     #[test]
-    fn values_are_names_files_or_one_of_a_few_words() {
+    fn completes_names_files_and_choices() {
         assert_eq!(
             at("kafka-transactions --bootstrap-server a:1 describe-producers --topic ").values,
             Values::Live(Live::Topic)

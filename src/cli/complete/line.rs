@@ -1,47 +1,47 @@
-//! What a command line that is not finished asks for.
+//! Works out what to complete in a partial native command line.
 
 use clap::{Arg, ArgAction, Command};
 
 use super::Candidate;
 
-/// Names that only a cluster, or the user's own files, know.
+/// A kind of name that must be looked up in the cluster or in the user's files.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Live {
     Topic,
     Group,
     Broker,
     Profile,
-    /// The names of the settings of what the line is about.
+    /// Config names of the resource that the command line refers to.
     ConfigKey,
 }
 
-/// Where values come from that are not fixed.
+/// The source of dynamic candidates.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Values {
-    /// There are none.
+    /// No dynamic candidates.
     None,
-    /// The shell has them.
+    /// File names, which the shell completes.
     Files,
     Live(Live),
 }
 
-/// What may stand where the cursor is.
+/// The completion context at the cursor.
 #[derive(Clone, Debug)]
 pub(super) struct Asked {
-    /// The unfinished word.
+    /// The partial word.
     pub(super) word: String,
-    /// The part of it that stands before the value, `--topic=` or `clicks,`.
+    /// The part of the word before the value, such as `--topic=` or `clicks,`.
     pub(super) before: String,
-    /// What goes on behind the value, `=`.
+    /// Text to append to the value, such as `=`.
     pub(super) after: &'static str,
-    /// Candidates that are always the same.
+    /// Static candidates.
     pub(super) fixed: Vec<Candidate>,
     pub(super) values: Values,
-    /// The options that say how the cluster is reached, and what settings belong to, with their values.
+    /// Options already on the line that select the cluster or the config resource, with their values.
     pub(super) given: Vec<(String, String)>,
 }
 
-/// The options that [`Asked::given`] keeps.
+/// The options to record in [`CompletionContext::given`].
 const KEPT: &[&str] = &[
     "bootstrap-server",
     "profile",
@@ -54,7 +54,7 @@ const KEPT: &[&str] = &[
     "client-metrics",
 ];
 
-/// Splits a line as a shell does, as far as it goes: the last word may be empty.
+/// Splits a partial line as a shell does. The last word may be empty.
 pub(super) fn split(line: &str) -> Vec<String> {
     let (mut words, mut word, mut begun) = (Vec::new(), String::new(), false);
     let (mut quote, mut escaped) = (None, false);
@@ -89,7 +89,7 @@ pub(super) fn split(line: &str) -> Vec<String> {
     words
 }
 
-/// Finds what a line of native commands asks for; there are two words at least.
+/// Works out what to complete in a native command line. `words` has at least two elements.
 pub(super) fn asked(root: &Command, words: &[String]) -> Asked {
     let mut root = root.clone();
     root.build();
@@ -136,15 +136,15 @@ fn takes_value(arg: &Arg) -> bool {
     matches!(arg.get_action(), ArgAction::Set | ArgAction::Append)
 }
 
-/// The way through the words before the one at the cursor.
+/// Parser state for the words before the cursor.
 struct Walk<'a> {
     command: &'a Command,
     path: Vec<&'a str>,
-    /// Arguments by place so far.
+    /// Number of positional arguments so far.
     places: usize,
     /// The option whose value comes next.
     pending: Option<&'a Arg>,
-    /// Whether `--` was there.
+    /// Whether `--` has been seen.
     only_places: bool,
 }
 
@@ -200,7 +200,7 @@ impl<'a> Walk<'a> {
         self.command.get_arguments().find(|arg| arg.get_short() == Some(letter))
     }
 
-    /// The argument whose place it is; the last one may have several.
+    /// Returns the positional argument at the cursor. The last one may take several values.
     fn place(&self) -> Option<&'a Arg> {
         let all: Vec<&Arg> = self.command.get_positionals().collect();
         let several = |arg: &&&Arg| {
@@ -221,7 +221,7 @@ fn needs_value(arg: &Arg) -> bool {
 }
 
 impl Asked {
-    /// Nothing is asked for yet at `word`.
+    /// Creates a context with no candidates.
     pub(super) fn new(word: &str, given: Vec<(String, String)>) -> Asked {
         Asked {
             word: word.to_owned(),
@@ -233,7 +233,7 @@ impl Asked {
         }
     }
 
-    /// The value of `arg` is asked for, of which `so_far` is there.
+    /// Sets up completion of the value of `arg`, of which `so_far` has been typed.
     fn take_value(&mut self, path: &[&str], arg: &Arg, so_far: &str) {
         if let Some(separator) = arg.get_value_delimiter()
             && let Some(at) = so_far.rfind(separator)
@@ -261,7 +261,7 @@ fn is_file(arg: &Arg) -> bool {
     name.is_some_and(|name| matches!(name.as_str(), "FILE" | "DIR" | "PATH" | "PLAN"))
 }
 
-/// What names an argument takes. The words of the table say it: `TOPIC` is a topic wherever it stands.
+/// Returns the kind of name that an argument takes, based on its id and value name: `TOPIC` always means a topic.
 pub(super) fn live(path: &[&str], arg: &Arg) -> Option<Live> {
     let value = arg.get_value_names().unwrap_or_default().first().map(|name| name.as_str()).unwrap_or_default();
     let id = arg.get_id().as_str();
@@ -271,9 +271,9 @@ pub(super) fn live(path: &[&str], arg: &Arg) -> Option<Live> {
     }
     match (id, value) {
         ("profile" | "to_profile", _) => Some(Live::Profile),
-        // A node of a cluster on this machine need not run.
+        // These commands work on local nodes and files, so a cluster may not be running.
         _ if in_cluster("cluster") || in_cluster("broker") || in_cluster("storage") || in_cluster("links") => None,
-        // New ones have no name yet, and those of another cluster are not known here.
+        // A topic that is being created has no name to look up yet.
         ("names", "TOPIC") if path == ["topics", "create"] => None,
         (_, "TOPIC" | "TOPIC[:PARTITION]" | "TOPIC:PARTITION") | ("topic" | "topics", _) => Some(Live::Topic),
         (_, "GROUP") | ("group" | "groups", _) => Some(Live::Group),
@@ -293,13 +293,13 @@ mod tests {
     }
 
     #[test]
-    fn a_line_is_split_as_a_shell_splits_it() {
+    fn splits_a_line_like_a_shell() {
         assert_eq!(split("logbus  topics 'a b' c\\ d "), ["logbus", "topics", "a b", "c d", ""]);
         assert_eq!(split("cat x | logbus pro"), ["logbus", "pro"]);
     }
 
     #[test]
-    fn names_are_asked_for_where_they_stand() {
+    fn detects_the_kind_of_name_at_the_cursor() {
         for (line, wanted) in [
             ("logbus topics describe ", Live::Topic),
             ("logbus topics describe a b", Live::Topic),
@@ -321,7 +321,7 @@ mod tests {
     }
 
     #[test]
-    fn how_the_cluster_is_reached_is_kept() {
+    fn records_connection_options() {
         let asked = at("logbus topics describe --bootstrap-server=a:1 -C prod t");
         assert!(asked.given.contains(&("bootstrap-server".into(), "a:1".into())), "{asked:?}");
         assert!(asked.given.contains(&("profile".into(), "prod".into())), "{asked:?}");

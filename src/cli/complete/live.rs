@@ -1,4 +1,4 @@
-//! Names from the cluster that the line means, asked for in a moment and kept for a few more.
+//! Looks up names in the cluster that the command line refers to, with a short timeout and a short-lived cache.
 
 use std::fs;
 use std::path::PathBuf;
@@ -15,19 +15,19 @@ use logbus_model::SortRows as _;
 use logbus_ops::configs::{self, Resource};
 use logbus_ops::groups;
 
-/// Nobody waits longer for a completion.
+/// Maximum time for a lookup. Users do not wait longer for a completion.
 const PATIENCE: Duration = Duration::from_millis(900);
-/// So long the names that were found count: who presses the key again wants them at once.
+/// Time to cache names, so that pressing Tab again responds at once.
 const FRESH: Duration = Duration::from_secs(5);
 
-/// How the line reaches its cluster, read as commands read it.
+/// The connection options, parsed the same way as in real commands.
 #[derive(Debug, Parser)]
 struct Reach {
     #[command(flatten)]
     connect: Connect,
 }
 
-/// The names of a kind; none when they cannot be had.
+/// Returns the names of one kind, or nothing if the lookup fails.
 pub(super) fn candidates(kind: Live, asked: &Asked) -> Vec<Candidate> {
     if kind == Live::Profile {
         return profiles().unwrap_or_default();
@@ -63,7 +63,7 @@ fn cluster(asked: &Asked) -> Option<Cluster> {
     Some(Cluster::new(config))
 }
 
-/// What the settings on the line belong to.
+/// Returns the config resource that the command line refers to.
 fn subject(asked: &Asked) -> Option<Resource> {
     let value = |option: &str| asked.given.iter().find(|(name, _)| name == option).map(|(_, value)| value.as_str());
     match (value("entity-type"), value("entity-name")) {
@@ -108,7 +108,7 @@ async fn ask(cluster: &Cluster, kind: Live, subject: Option<Resource>) -> Option
         Live::ConfigKey => {
             let subject = match subject {
                 Some(subject) => subject,
-                // Of a topic that is yet to be made any other one tells the names.
+                // The topic does not exist yet, so take the config names from any other topic.
                 None => {
                     let metadata = cluster.metadata(Topics::All).await.ok()?;
                     metadata.topics.keys().next().map(|name| Resource::topic(name))?
@@ -129,7 +129,7 @@ async fn ask(cluster: &Cluster, kind: Live, subject: Option<Resource>) -> Option
     }
 }
 
-/// Where names are kept: a file for each cluster and kind.
+/// Returns the cache file for a cluster and a kind of name.
 fn place(cluster: &Cluster, kind: Live, subject: Option<&Resource>) -> Option<PathBuf> {
     let variable = |name: &str| std::env::var_os(name).filter(|value| !value.is_empty()).map(PathBuf::from);
     let home = variable("XDG_CACHE_HOME").or_else(|| Some(variable("HOME")?.join(".cache")))?;
@@ -153,7 +153,7 @@ fn read(place: &std::path::Path) -> Option<Vec<Candidate>> {
     Some(text.lines().filter_map(line).collect())
 }
 
-/// Keeps what was found; that it cannot be kept is no reason to speak.
+/// Writes the cache file, ignoring errors.
 fn write(place: &std::path::Path, found: &[Candidate]) {
     let text: String = found.iter().map(|c| format!("{}\t{}\n", c.value, c.about)).collect();
     let beside = place.with_extension(std::process::id().to_string());

@@ -1,8 +1,8 @@
-//! The completion scripts: what a shell is told once, so that it asks `logbus complete` from then on.
+//! The shell completion scripts, which delegate to `logbus complete`.
 
 use clap::ValueEnum;
 
-/// A shell that has a script.
+/// A supported shell.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub enum Shell {
     /// Bash, 4.0 or newer
@@ -79,7 +79,7 @@ for tool in @TOOLS
 end
 ";
 
-/// The script of a shell.
+/// Returns the completion script for a shell.
 pub fn script(shell: Shell) -> String {
     let tools: Vec<&str> = logbus_kafka_tools::names().collect();
     let scripts: Vec<String> = tools.iter().map(|tool| format!("{tool}.sh")).collect();

@@ -1,11 +1,11 @@
-//! What a line of a Kafka-named tool asks for: its options, and the names that they take.
+//! Completion of options and their values for the Kafka-named tools that use jopt-simple.
 
 use super::Candidate;
 use super::line::{Asked, Live, Values};
 use logbus_kafka_tools::grammar::jopt::{Arg, Opt};
 use logbus_model::SortRows as _;
 
-/// Finds what a line asks for; the tool's name is the first of at least two words.
+/// Works out what to complete. `words` has at least two elements and starts with the tool's name.
 pub(super) fn asked(options: &[Opt], words: &[String]) -> Asked {
     let word = words.last().cloned().unwrap_or_default();
     let takes = |name: &str| options.iter().any(|opt| opt.name == name && matches!(opt.arg, Arg::Required(..)));
@@ -42,7 +42,7 @@ pub(super) fn asked(options: &[Opt], words: &[String]) -> Asked {
     asked
 }
 
-/// What an option takes.
+/// Returns the source of candidates for an option's value.
 fn values(option: &str, entity: Option<&str>) -> Values {
     let live = match (option, entity) {
         ("topic" | "include", _) | ("entity-name", Some("topics")) => Live::Topic,
@@ -66,7 +66,7 @@ mod tests {
     }
 
     #[test]
-    fn names_are_asked_for_behind_the_options_that_take_them() {
+    fn completes_names_after_options_that_take_them() {
         let of = |line: &str| at(line).values;
         assert_eq!(of("kafka-topics --bootstrap-server a:1 --describe --topic c"), Values::Live(Live::Topic));
         assert_eq!(of("kafka-consumer-groups.sh --describe --group "), Values::Live(Live::Group));

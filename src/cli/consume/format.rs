@@ -1,4 +1,4 @@
-//! How a record is written: its value, a line of JSON, or a template.
+//! Record output formats: the value, a line of JSON or a template.
 
 use std::io::{self, Write};
 
@@ -6,27 +6,27 @@ use crate::display;
 use logbus_cli_common::record_json::document;
 use logbus_wire::batch::Record;
 
-/// A form of output for records.
+/// An output format for records.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Formatter {
-    /// The value and a line end.
+    /// The value and a newline.
     Value,
-    /// One JSON object a line.
+    /// One JSON object per line.
     Json,
-    /// Text with fields in it.
+    /// Text with placeholders.
     Template(Vec<Part>),
 }
 
 /// A piece of a template.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Part {
-    /// Bytes as they are.
+    /// Literal text.
     Text(String),
     /// A field of the record.
     Field(Field),
 }
 
-/// What a template can show.
+/// A template placeholder.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Field {
     /// The topic.
@@ -35,23 +35,23 @@ pub enum Field {
     Partition,
     /// The offset.
     Offset,
-    /// RFC 3339.
+    /// The timestamp in RFC 3339 format.
     Time,
-    /// Milliseconds.
+    /// The timestamp in milliseconds.
     Timestamp,
     /// The key; empty for null.
     Key,
     /// The value; empty for null.
     Value,
-    /// `name=value` by commas.
+    /// The headers as comma-separated `name=value` pairs.
     Headers,
 }
 
 impl Formatter {
-    /// Reads `value`, `json` or a template; a template that ends without `\n` gets a line end.
+    /// Parses `value`, `json` or a template. Appends a newline to a template that does not end with one.
     ///
     /// # Errors
-    /// Names the field that there is not.
+    /// Fails if the template has no fields or an unknown field.
     pub fn parse(text: &str) -> Result<Formatter, String> {
         match text {
             "value" => return Ok(Formatter::Value),
@@ -59,7 +59,9 @@ impl Formatter {
             _ => {}
         }
         if !text.contains('{') {
-            return Err(format!("`{text}` is neither value, json, nor a template with fields such as {{key}}"));
+            return Err(format!(
+                "unknown format `{text}`: expected value, json, or a template with fields such as {{key}}"
+            ));
         }
         let mut parts = Vec::new();
         let mut plain = String::new();
@@ -121,7 +123,7 @@ fn field(name: &str) -> Result<Field, String> {
         "headers" => Field::Headers,
         other => {
             return Err(format!(
-                "there is no field {{{other}}}: topic, partition, offset, time, timestamp, key, value, headers"
+                "unknown field {{{other}}}: expected topic, partition, offset, time, timestamp, key, value or headers"
             ));
         }
     })
@@ -190,7 +192,7 @@ mod tests {
     }
 
     #[test]
-    fn a_field_that_there_is_not_is_named() {
+    fn error_names_the_unknown_field() {
         assert!(Formatter::parse("{colour}").unwrap_err().contains("{colour}"));
         assert!(Formatter::parse("vlaue").is_err());
     }

@@ -11,16 +11,16 @@ use logbus_client::{At, Cluster};
 use logbus_model::ErrorCode;
 use logbus_ops::{self as ops, OpsError, Refusal, groups};
 
-/// Delete groups without members
+/// Delete groups that have no members
 #[derive(Debug, clap::Args)]
 pub struct Args {
-    /// Groups
+    /// Groups to delete
     #[arg(required = true, value_name = "GROUP")]
     groups: Vec<String>,
-    /// Delete; without it, show what would be deleted
+    /// Apply the change; without this flag, only show it
     #[arg(short, long, alias = "execute")]
     yes: bool,
-    /// Show what would be deleted, as without --yes
+    /// Only show the change (the default)
     #[arg(long, conflicts_with = "yes")]
     dry_run: bool,
     #[command(flatten)]
@@ -29,18 +29,18 @@ pub struct Args {
     output: Output,
 }
 
-/// Delete what a group has committed for topics
+/// Delete a group's committed offsets for some topics
 #[derive(Debug, clap::Args)]
 pub struct OffsetsArgs {
-    /// The group
+    /// Consumer group
     group: String,
-    /// TOPIC, or TOPIC:0,1,2; may be repeated
+    /// Topic whose offsets to delete, as TOPIC or TOPIC:0,1,2; may be repeated
     #[arg(long = "topic", required = true, value_name = "TOPIC", value_parser = super::parse_topic)]
     topics: Vec<(String, Option<Vec<i32>>)>,
-    /// Delete; without it, show what would be deleted
+    /// Apply the change; without this flag, only show it
     #[arg(short, long, alias = "execute")]
     yes: bool,
-    /// Show what would be deleted, as without --yes
+    /// Only show the change (the default)
     #[arg(long, conflicts_with = "yes")]
     dry_run: bool,
     #[command(flatten)]
@@ -65,7 +65,7 @@ impl Args {
         }
         for (name, answer) in answers {
             match answer {
-                Ok(Ok(())) => actions.did(&name, &format!("deleted {name}"))?,
+                Ok(Ok(())) => actions.did(&name, &format!("deleted group {name}"))?,
                 Ok(Err(refusal)) => actions.refused(&name, &stays(&name, &refusal)),
                 Err(error) => actions.refused(&name, &error.into()),
             }
@@ -89,19 +89,19 @@ impl Args {
 
 type Answer = ops::Result<Result<(), Refusal>>;
 
-/// What would become of each group, or why it would stay.
+/// Returns, for each group, a description of its deletion or the reason that it would fail.
 pub async fn foretell(cluster: &Cluster, wanted: &[String]) -> ops::Result<Vec<(String, Result<String, CliError>)>> {
     let told = |(name, group): (String, Result<groups::DescribedGroup, logbus_client::ClientError>)| {
         let told = group.map_err(CliError::from).and_then(|group| {
             groups::may_delete(&group).map_err(|refusal| stays(&name, &refusal))?;
-            Ok(format!("would delete {name}: {}, 0 members", group.state))
+            Ok(format!("would delete group {name} ({}, 0 members)", group.state))
         });
         (name, told)
     };
     Ok(groups::describe_any(cluster, wanted).await?.into_iter().map(told).collect())
 }
 
-/// One by one: a coordinator that does not answer leaves the others' work done, and that has to be told.
+/// Deletes the groups one at a time, so that earlier deletions are still reported if a coordinator does not respond.
 async fn delete_each(cluster: &Cluster, wanted: Vec<String>) -> Vec<(String, Answer)> {
     let mut answers = Vec::with_capacity(wanted.len());
     for group in wanted {
@@ -112,11 +112,13 @@ async fn delete_each(cluster: &Cluster, wanted: Vec<String>) -> Vec<(String, Ans
     answers
 }
 
-/// Why a group stays.
+/// Returns the error for a group that cannot be deleted.
 pub fn stays(group: &str, refusal: &Refusal) -> CliError {
     let hint = match refusal.code {
-        ErrorCode::NonEmptyGroup => format!("stop its members: {}", describe_command(group).flag("--members")),
-        _ => "`logbus groups list` shows the groups there are".into(),
+        ErrorCode::NonEmptyGroup => {
+            format!("stop the group's consumers first; `{}` lists them", describe_command(group).flag("--members"))
+        }
+        _ => "`logbus groups list` shows the existing groups".into(),
     };
     CliError::failed(format!("cannot delete group {group}: {}", refusal.text())).with_hint(hint)
 }
@@ -140,7 +142,8 @@ impl OffsetsArgs {
             if yes {
                 groups::delete_offsets(&cluster, &group, &partitions).await
             } else {
-                // Of a group that is not there every offset is merely unknown.
+                // Describe the group first: an offset fetch for an unknown group returns no offsets rather than an
+                // error.
                 let mut described = groups::describe_any(&cluster, std::slice::from_ref(&group)).await?;
                 let Some((_, described)) = described.pop() else { return Ok(BTreeMap::new()) };
                 let mut said = groups::may_delete_offsets(&described?, &partitions)?;
@@ -154,13 +157,16 @@ impl OffsetsArgs {
         for ((topic, partition), code) in &results {
             let name = format!("{topic}-{partition}");
             if code.is_ok() {
-                actions.did(&name, &format!("{verb} the offset of {name}"))?;
+                actions.did(&name, &format!("{verb} the committed offset of {name}"))?;
             } else {
                 let hint = match code {
                     ErrorCode::GroupSubscribedToTopic => {
-                        format!("stop its members: {}", describe_command(&shown).flag("--members"))
+                        format!(
+                            "stop the group's consumers first; `{}` lists them",
+                            describe_command(&shown).flag("--members")
+                        )
                     }
-                    _ => format!("`{}` shows what it has committed", describe_command(&shown)),
+                    _ => format!("`{}` shows the group's committed offsets", describe_command(&shown)),
                 };
                 let error = CliError::failed(format!("{name}: {}", code.message())).with_hint(hint);
                 actions.refused(&name, &error);

@@ -10,14 +10,15 @@ use crate::partial_answer::PartialAnswer;
 use crate::style::Style;
 use crate::table::Table;
 use logbus_cli_common::terminal::cell;
+use logbus_model::plural;
 use logbus_ops::OpsError;
 use logbus_ops::groups::{self, DescribedGroup, PartitionLag};
 use logbus_ops::lag::Verdict;
 
-/// Show where a group stands in each partition, and its members
+/// Show a group's offsets, lag and members
 #[derive(Debug, clap::Args)]
 pub struct Args {
-    /// Groups
+    /// Groups to describe
     #[arg(required = true, value_name = "GROUP")]
     groups: Vec<String>,
     /// Show members instead of partitions
@@ -34,10 +35,10 @@ struct Shown {
     #[serde(flatten)]
     group: DescribedGroup,
     offsets: Vec<PartitionLag>,
-    /// Other partitions of its topics with records: it never committed there, and no member has them.
+    /// Non-empty partitions of the group's topics that have no committed offset and are not assigned to a member.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     uncommitted: Vec<PartitionLag>,
-    /// Why there are no offsets.
+    /// The error, if the offsets could not be fetched.
     #[serde(skip_serializing_if = "Option::is_none")]
     offsets_error: Option<String>,
 }
@@ -87,11 +88,11 @@ fn page(shown: &Shown, members: bool, wide: bool) -> String {
     let lag: Option<i64> = shown.offsets.iter().chain(&shown.uncommitted).filter_map(|o| o.lag).reduce(|a, b| a + b);
     let at_least = if lag.is_some() && shown.offsets.iter().any(PartitionLag::is_unknown) { "at least " } else { "" };
     let mut text = format!(
-        "{}   {}   {}   {} members   lag {at_least}{}   coordinator {} ({})\n\n",
+        "{}   {}   {}   {}   lag {at_least}{}   coordinator {} ({})\n\n",
         cell(&group.group),
         group.state,
         group.kind.to_lowercase(),
-        group.members.len(),
+        plural(group.members.len(), "member"),
         display::or_empty(lag, display::count),
         group.coordinator,
         group.coordinator_address,
@@ -101,11 +102,11 @@ fn page(shown: &Shown, members: bool, wide: bool) -> String {
     if table.is_empty() {
         text.push_str(match shown.offsets_error {
             _ if members => "no members\n",
-            Some(_) => "its offsets are not told\n",
-            None => "no offsets are committed\n",
+            Some(_) => "offsets are unavailable\n",
+            None => "no committed offsets\n",
         });
     } else {
-        // The head of the page names the group.
+        // Drop the GROUP column, because the heading names the group.
         let columns: Vec<usize> = (1..table.headers().count()).collect();
         text.push_str(&table.with_columns(&columns).render());
     }
@@ -115,12 +116,12 @@ fn page(shown: &Shown, members: bool, wide: bool) -> String {
     text
 }
 
-/// What the figures alone do not say.
+/// Returns notes on conditions that the table does not show.
 fn remarks(shown: &Shown) -> Vec<String> {
     let mut remarks = Vec::new();
     for row in &shown.uncommitted {
-        let records = display::grouped(row.lag.unwrap_or_default());
-        remarks.push(format!("{}-{}: {records} records, and no offset committed", row.topic, row.partition));
+        let records = plural(display::grouped(row.lag.unwrap_or_default()), "record");
+        remarks.push(format!("{}-{}: {records}, no committed offset", row.topic, row.partition));
     }
     for row in &shown.offsets {
         let Some(standing) = row.standing() else { continue };
@@ -129,8 +130,10 @@ fn remarks(shown: &Shown) -> Vec<String> {
             remarks.push(format!("{place}: {}", Verdict::PastEnd { committed, end: standing.end }));
         }
         if standing.deleted_unread() > 0 {
-            remarks
-                .push(format!("{place}: {} records were deleted unread", display::grouped(standing.deleted_unread())));
+            remarks.push(format!(
+                "{place}: {} deleted before being consumed",
+                plural(display::grouped(standing.deleted_unread()), "record")
+            ));
         }
     }
     remarks

@@ -6,13 +6,13 @@ use crate::output::Listing;
 use crate::table::Table;
 use logbus_ops::groups;
 
-/// List groups with state and coordinator
+/// List groups with their state and coordinator
 #[derive(Debug, clap::Args)]
 pub struct Args {
-    /// Only groups in these states: Stable, Empty, …
+    /// Only groups in these states, such as Stable or Empty
     #[arg(long, value_name = "STATE", value_delimiter = ',')]
     state: Vec<String>,
-    /// Only groups of these types: classic, consumer, …
+    /// Only groups of these types, such as classic or consumer
     #[arg(long = "type", value_name = "TYPE", value_delimiter = ',')]
     kind: Vec<String>,
     #[command(flatten)]
@@ -44,7 +44,7 @@ impl Args {
             table
         })?;
         for (broker, refusal) in &silent {
-            CliError::failed(format!("groups of broker {broker} are missing: {}", refusal.text())).print();
+            CliError::failed(format!("cannot list the groups on broker {broker}: {}", refusal.text())).print();
         }
         Ok(if silent.is_empty() { Exit::Done } else { Exit::Partly })
     }

@@ -1,4 +1,4 @@
-//! `logbus groups undo-reset` and `clone`: committing offsets that were saved.
+//! `logbus groups undo-reset` and `clone`, which both commit a saved set of offsets.
 
 use std::path::PathBuf;
 
@@ -12,38 +12,39 @@ use crate::output::{Output, say};
 use crate::style::Style;
 use crate::table::Table;
 use logbus_client::read_text;
+use logbus_model::plural;
 use logbus_ops::groups::saved::{self, Restored, SavedOffsets};
 use logbus_ops::groups::way_back;
 use logbus_ops::workflows::offset_reset;
 
-/// Put a group back to where it stood before a reset; shows the plan, needs --execute to change anything
+/// Restore a group's offsets from before a reset; shows the plan unless --execute is given
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
 Examples:
   logbus groups undo-reset billing
   logbus groups undo-reset logbus-undo-reset-billing-1790000000000.json --execute")]
 pub struct UndoArgs {
-    /// The group, whose last reset from this machine is undone, or the file that a reset wrote
+    /// Group whose last reset from this machine to undo, or the undo file that a reset wrote
     #[arg(value_name = "GROUP|FILE")]
     what: PathBuf,
     #[command(flatten)]
     common: Common,
 }
 
-/// Give a group what another one has committed; shows the plan, needs --execute to change anything
+/// Copy committed offsets to another group; shows the plan unless --execute is given
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
 Examples:
   logbus groups clone billing billing-v2
   logbus groups clone billing billing-v2 --topic orders --execute")]
 pub struct CloneArgs {
-    /// The group that has committed
+    /// Source group
     #[arg(value_name = "FROM")]
     from: String,
-    /// The group that shall stand where it stands; it must have no members, and need not be there
+    /// Destination group; it may be new, and must have no members
     #[arg(value_name = "TO")]
     to: String,
-    /// TOPIC, or TOPIC:0,1,2; all that FROM has committed without it; may be repeated
+    /// Copy only this topic's offsets, as TOPIC or TOPIC:0,1,2; may be repeated
     #[arg(long = "topic", value_name = "TOPIC", value_parser = super::parse_topic)]
     topics: Vec<(String, Option<Vec<i32>>)>,
     #[command(flatten)]
@@ -52,14 +53,13 @@ pub struct CloneArgs {
 
 #[derive(Debug, clap::Args)]
 struct Common {
-    /// Do it
+    /// Apply the change; without this flag, only show it
     #[arg(short = 'y', long, visible_alias = "yes")]
     execute: bool,
-    /// Show what would be done; this is the default
+    /// Only show the change (the default)
     #[arg(long, conflicts_with = "execute")]
     dry_run: bool,
-    /// Where the way back is written [default: a new file in LOGBUS_UNDO_DIR, or in
-    /// ~/.local/state/logbus/undo]
+    /// Path of the undo file [default: a new file in LOGBUS_UNDO_DIR or ~/.local/state/logbus/undo]
     #[arg(long, value_name = "FILE")]
     backup: Option<PathBuf>,
     #[command(flatten)]
@@ -88,15 +88,17 @@ impl UndoArgs {
         let text = read_text(file).map_err(|e| CliError::file("read", file, &e))?;
         SavedOffsets::parse(&text).map_err(|e| {
             CliError::failed(format!("{}: {e}", file.display()))
-                .with_hint("`logbus groups reset-offsets … --execute` says which file it wrote")
+                .with_hint("pass the undo file that `logbus groups reset-offsets … --execute` printed")
         })
     }
 
     fn last_of_group(&self) -> Result<SavedOffsets, CliError> {
         let group = &*self.what.to_string_lossy();
         self.common.connect.run(|cluster| async move { way_back::last(&cluster, group).await })?.ok_or_else(|| {
-            CliError::failed(format!("{group} is no file, and no group of this cluster that was reset from here"))
-                .with_hint("`logbus groups reset-offsets … --execute` says which file it wrote; name that")
+            CliError::failed(format!(
+                "{group} is neither a file nor a group in this cluster that was reset from this machine"
+            ))
+            .with_hint("pass the undo file that `logbus groups reset-offsets … --execute` printed")
         })
     }
 }
@@ -104,7 +106,7 @@ impl UndoArgs {
 impl CloneArgs {
     pub(super) fn run(self) -> Result<Exit, CliError> {
         if self.from == self.to {
-            return Err(CliError::usage("a group stands where it stands: name two groups"));
+            return Err(CliError::usage("the source and destination groups must be different"));
         }
         let (from, topics) = (self.from.clone(), self.topics.clone());
         let mut found = self.common.connect.run(|cluster| async move { saved::save(&cluster, &from, None).await })?;
@@ -118,8 +120,8 @@ impl CloneArgs {
         }
         let saved = found.for_group(&self.to);
         if saved.offsets.is_empty() {
-            return Err(CliError::failed(format!("group {} has committed nothing there", self.from))
-                .with_hint(format!("`{}` shows what it has", describe_command(&self.from))));
+            return Err(CliError::failed(format!("group {} has no committed offsets to copy", self.from))
+                .with_hint(format!("`{}` shows the group's committed offsets", describe_command(&self.from))));
         }
         self.common.run(&saved)
     }
@@ -142,10 +144,11 @@ impl Common {
         self.output.show("restored-offsets", &shown, names, |_, style| table(&rows, style))?;
         if self.output.is_table() {
             say(&match (changed, written) {
-                (0, _) => format!("group {} stands there already.\n", saved.group),
-                (n, true) => format!("done: set {n} offsets of group {}.\n", saved.group),
+                (0, _) => format!("group {} already has these offsets.\n", saved.group),
+                (n, true) => format!("done: set {} of group {}.\n", plural(n, "offset"), saved.group),
                 (n, false) => format!(
-                    "would set {n} offsets of group {}. Nothing was changed: add --execute to apply.\n",
+                    "would set {} of group {}. Nothing was changed: add --execute to apply.\n",
+                    plural(n, "offset"),
                     saved.group
                 ),
             })?;

@@ -11,51 +11,51 @@ use crate::output::{Output, say};
 use crate::style::Style;
 use crate::table::Table;
 use logbus_client::read_text;
-use logbus_model::TimestampMs;
+use logbus_model::{TimestampMs, plural};
 use logbus_ops::groups::reset::{self, Move, Note, ResetPlan, ResetTo, Scope};
 use logbus_ops::groups::{Member, describe_one};
 use logbus_ops::workflows::offset_reset::{self, ActiveMembers};
 use logbus_ops::{OpsError, times};
 
-/// Move where a group stands; shows the plan, needs --execute to change anything
+/// Reset a group's offsets; shows the plan unless --execute is given
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
 Examples:
   logbus groups reset-offsets billing --topic orders --to-earliest
   logbus groups reset-offsets billing --topic orders:0,1 --to-datetime 2026-11-22T00:00:00Z --execute
   logbus groups reset-offsets billing --all-topics --to-current --export > offsets.csv
-  logbus groups reset-offsets billing --topic orders --to-latest --execute --evict --yes   sends its members away first
+  logbus groups reset-offsets billing --topic orders --to-latest --execute --evict --yes
 
---execute writes where the group stood first: `logbus groups undo-reset GROUP` puts it back.")]
+--execute first saves the current offsets in an undo file. `logbus groups undo-reset GROUP` restores them.")]
 pub struct Args {
-    /// The group
+    /// Consumer group
     group: String,
-    /// TOPIC, or TOPIC:0,1,2; may be repeated
+    /// Topic to reset, as TOPIC or TOPIC:0,1,2; may be repeated
     #[arg(long = "topic", value_name = "TOPIC", value_parser = super::parse_topic)]
     topics: Vec<(String, Option<Vec<i32>>)>,
-    /// All topics that the group has committed
+    /// Reset every topic for which the group has committed offsets
     #[arg(long, conflicts_with = "topics")]
     all_topics: bool,
     #[command(flatten)]
     to: To,
-    /// Show what would be done, as without --execute, and fail where members stand in the way
+    /// Only show the change, and fail if active members would block it
     #[arg(long, conflicts_with_all = ["execute", "yes"])]
     dry_run: bool,
-    /// Do it
+    /// Apply the change; without this flag, only show it
     #[arg(long)]
     execute: bool,
-    /// Send the members away first: a group with members keeps its offsets. Those that live come back, and begin where
-    /// the group was moved to
+    /// Remove the group's members first, because an active group cannot be reset. Running consumers rejoin and start at
+    /// the new offsets
     #[arg(long)]
     evict: bool,
-    /// Do it, and send members away where --evict asks for that; with --execute alone it says who would go
+    /// Like --execute, and also confirm --evict, which otherwise only lists the members to remove
     #[arg(short, long)]
     yes: bool,
-    /// Where the way back is written before anything is moved [default: a new file in LOGBUS_UNDO_DIR, or in
+    /// Path of the undo file, which is written before any change [default: a new file in LOGBUS_UNDO_DIR or
     /// ~/.local/state/logbus/undo]
     #[arg(long, value_name = "FILE")]
     backup: Option<PathBuf>,
-    /// Print the plan as lines that --from-file reads
+    /// Print the plan as CSV for --from-file
     #[arg(long)]
     export: bool,
     #[command(flatten)]
@@ -67,28 +67,28 @@ pub struct Args {
 #[derive(Debug, clap::Args)]
 #[group(required = true, multiple = false)]
 struct To {
-    /// To the first record kept
+    /// Reset to the earliest offset
     #[arg(long)]
     to_earliest: bool,
-    /// To the end
+    /// Reset to the latest offset
     #[arg(long)]
     to_latest: bool,
-    /// To where it stands; for --export
+    /// Keep the current offsets; useful with --export
     #[arg(long)]
     to_current: bool,
-    /// To one offset in every partition
+    /// Reset every partition to this offset
     #[arg(long, value_name = "OFFSET")]
     to_offset: Option<i64>,
-    /// Forward by so many records, back when negative
+    /// Shift offsets by N records, backward if N is negative
     #[arg(long, value_name = "N", allow_negative_numbers = true)]
     shift_by: Option<i64>,
-    /// To the first record at or after a time; without zone it is UTC
+    /// Reset to the first record at or after this time (UTC unless it has a time zone)
     #[arg(long, value_name = "TIME", allow_hyphen_values = true)]
     to_datetime: Option<String>,
-    /// To the first record of the last so long: 2h, or ISO 8601 such as P1DT2H
+    /// Reset to this long ago, such as 2h or, in ISO 8601, P1DT2H
     #[arg(long, value_name = "DURATION", value_parser = times::parse_back)]
     by_duration: Option<Duration>,
-    /// To the offsets of a file: TOPIC,PARTITION,OFFSET lines
+    /// Reset to the offsets in a CSV file of TOPIC,PARTITION,OFFSET lines
     #[arg(long, value_name = "FILE")]
     from_file: Option<PathBuf>,
 }
@@ -114,7 +114,7 @@ impl To {
             let text = read_text(path).map_err(|e| CliError::file("read", path, &e))?;
             ResetTo::Each(reset::parse_csv(&text, group)?)
         } else {
-            return Err(CliError::usage("say where to, as with --to-earliest"));
+            return Err(CliError::usage("no reset target given: add an option such as --to-earliest"));
         })
     }
 }
@@ -126,8 +126,8 @@ impl Args {
             (false, _, _) => Scope::Topics(self.topics.clone()),
             (true, true, _) | (true, false, ResetTo::Each(_)) => Scope::Committed,
             _ => {
-                return Err(CliError::usage("say which topics: --topic NAME or --all-topics")
-                    .with_hint(format!("`{}` shows them", describe_command(&self.group))));
+                return Err(CliError::usage("no topics given: add --topic NAME or --all-topics")
+                    .with_hint(format!("`{}` shows the group's topics", describe_command(&self.group))));
             }
         };
         let (group, execute) = (self.group.clone(), self.execute || self.yes);
@@ -158,7 +158,7 @@ impl Args {
         let names = || plan.moves.iter().map(|m| format!("{}-{}", m.topic, m.partition)).collect();
         self.output.show("reset-offsets", &plan, names, |_, style| table(&plan, style))?;
         if !execute && moves {
-            // Where it would go is worth a look before the members are stopped; a dry run foretells the refusal.
+            // The plan is useful before the consumers are stopped, so active members fail only an explicit --dry-run.
             let group = &plan.group;
             match self.connect.run(|cluster| async move { Ok::<_, CliError>(reset::movable(&cluster, group).await) })? {
                 Err(OpsError::Blocked { message, .. }) if !self.dry_run => note!("{message}"),
@@ -173,14 +173,17 @@ impl Args {
 }
 
 impl Args {
-    /// What `--evict` does is shown before it is done, as everything that others notice.
+    /// Lists the members that `--evict` would remove. Like every disruptive change, it needs confirmation.
     fn tell_who_would_go(&self) -> Result<Exit, CliError> {
         let group = self.group.clone();
         let described =
             self.connect.run(|cluster| async move { Ok::<_, CliError>(describe_one(&cluster, &group).await?) })?;
         let member = |m: &Member| format!("{}  {}  client {}\n", m.id, m.host.trim_start_matches('/'), m.client_id);
         let members: String = described.members.iter().map(member).collect();
-        say(&format!("{members}would be sent away from {}. Nothing was changed: add --yes to do it.\n", self.group))?;
+        say(&format!(
+            "{members}would remove these members from group {}. Nothing was changed: add --yes to remove them.\n",
+            self.group
+        ))?;
         Ok(Exit::Done)
     }
 }
@@ -196,15 +199,15 @@ fn change(m: &Move, style: Style) -> String {
 
 fn note(m: &Move, style: Style) -> String {
     match (m.note, m.time_ms) {
-        (Some(Note::PastEnd), _) => "the end: the wish lies past it".into(),
-        (Some(Note::BeforeStart), _) => "the start: the wish lies before it".into(),
-        (Some(Note::NothingThatLate), _) => "the end: no record that late".into(),
+        (Some(Note::PastEnd), _) => "clamped to the log end offset".into(),
+        (Some(Note::BeforeStart), _) => "clamped to the log start offset".into(),
+        (Some(Note::NothingThatLate), _) => "log end offset (no later record)".into(),
         (None, Some(ms)) if ms >= 0 => style.time_millis(ms),
         _ => display::EMPTY.into(),
     }
 }
 
-/// Old and new offsets, a row a partition.
+/// Returns a table of old and new offsets, with one row per partition.
 pub fn table(plan: &ResetPlan, style: Style) -> Table {
     let mut table = Table::new(&["TOPIC", ">P", ">COMMITTED", ">NEW", ">CHANGE", "TIME OF NEW OFFSET"]);
     for m in &plan.moves {
@@ -220,7 +223,7 @@ pub fn table(plan: &ResetPlan, style: Style) -> Table {
     table
 }
 
-/// What a reset comes to, after "would" or "done:".
+/// Describes the effect of a reset, as a phrase that follows "would" or "done:".
 pub fn what(plan: &ResetPlan) -> String {
     let changes = || plan.moves.iter().filter_map(Move::change);
     let skipped: i64 = changes().filter(|n| *n > 0).sum();
@@ -228,15 +231,15 @@ pub fn what(plan: &ResetPlan) -> String {
     let moved = plan.moves.iter().filter(|m| m.change() != Some(0)).count();
     let mut parts = Vec::new();
     if skipped > 0 {
-        parts.push(format!("skip {} records", display::grouped(skipped)));
+        parts.push(format!("skip {}", plural(display::grouped(skipped), "record")));
     }
     if replayed < 0 {
-        parts.push(format!("replay {} records", display::grouped(-replayed)));
+        parts.push(format!("replay {}", plural(display::grouped(-replayed), "record")));
     }
     match (parts.is_empty(), moved) {
         (true, 0) => "change nothing".to_owned(),
-        (true, n) => format!("set {n} offsets"),
-        (false, n) => format!("{} in {n} partitions", parts.join(" and ")),
+        (true, n) => format!("set {}", plural(n, "offset")),
+        (false, n) => format!("{} in {}", parts.join(" and "), plural(n, "partition")),
     }
 }
 
@@ -260,7 +263,7 @@ mod tests {
     }
 
     #[test]
-    fn the_summary_says_what_is_skipped_and_what_comes_again() {
+    fn summary_counts_skipped_and_replayed_records() {
         let plan =
             ResetPlan { group: "g".into(), state: "Empty".into(), moves: vec![one(Some(5), 1_005), one(Some(9), 2)] };
         assert_eq!(
@@ -271,6 +274,6 @@ mod tests {
         assert_eq!(change(&plan.moves[0], Style::Human), "+1,000 skipped");
         assert_eq!(change(&plan.moves[1], Style::Human), "-7 replayed");
         let fresh = ResetPlan { moves: vec![one(None, 0)], ..plan };
-        assert_eq!(summary(&fresh, true), "done: set 1 offsets.\n");
+        assert_eq!(summary(&fresh, true), "done: set 1 offset.\n");
     }
 }

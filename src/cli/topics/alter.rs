@@ -7,6 +7,7 @@ use crate::connect::Connect;
 use crate::error::{CliError, Exit};
 use crate::output::{Output, say};
 use crate::partitions::carry_out::{self, Carrying};
+use logbus_model::plural;
 use logbus_ops::Outcome;
 use logbus_ops::reassign::{apply, gather, plan};
 use logbus_ops::topics::{self, NewPartitions};
@@ -15,12 +16,12 @@ use logbus_ops::topics::{self, NewPartitions};
 #[derive(Debug, clap::Args)]
 #[command(group = clap::ArgGroup::new("what").required(true))]
 pub struct Args {
-    /// The topic
+    /// Topic to change
     topic: String,
-    /// How many partitions it shall have in all
+    /// New total number of partitions
     #[arg(short, long, value_name = "N", group = "what", value_parser = clap::value_parser!(i32).range(1..))]
     partitions: Option<i32>,
-    /// How many replicas each partition shall have; copies only what is missing
+    /// New replication factor; only missing replicas are copied
     #[arg(short, long, value_name = "N", group = "what", value_parser = clap::value_parser!(u16).range(1..))]
     replication_factor: Option<u16>,
     /// Set a topic config; may be repeated
@@ -29,7 +30,7 @@ pub struct Args {
     /// Skip the confirmation of a config change that deletes records
     #[arg(short, long, alias = "execute", conflicts_with_all = ["dry_run", "partitions", "replication_factor"])]
     yes: bool,
-    /// Ask whether it could be done, change nothing
+    /// Validate the change without applying it
     #[arg(long)]
     dry_run: bool,
     #[command(flatten)]
@@ -58,14 +59,17 @@ impl Args {
         for Outcome { name, result } in &outcomes {
             match result {
                 Ok(()) => {
-                    let verb = if self.dry_run { "would have" } else { "has now" };
-                    actions.did(name, &format!("{name} {verb} {count} partitions"))?;
-                    note!("note: keys go to other partitions from now on; order per key holds only within a partition");
+                    let verb = if self.dry_run { "would have" } else { "now has" };
+                    actions.did(name, &format!("topic {name} {verb} {}", plural(count, "partition")))?;
+                    note!(
+                        "note: adding partitions changes which partition a key maps to; records are ordered only \
+                         within a partition"
+                    );
                 }
                 Err(refusal) => actions.refused(name, &super::refusal_of("alter", name, refusal)),
             }
         }
-        actions.finish("leave out --dry-run to add them")
+        actions.finish("omit --dry-run to add the partitions")
     }
 
     fn replicate(self, factor: usize) -> Result<Exit, CliError> {
@@ -79,7 +83,7 @@ impl Args {
         if self.dry_run {
             carry_out::show(&plan, &self.output)?;
             if !plan.moves.is_empty() && self.output.is_table() {
-                say("Nothing was changed: leave out --dry-run to move.\n")?;
+                say("Nothing was changed: omit --dry-run to start the reassignment.\n")?;
             }
             return Ok(Exit::Done);
         }

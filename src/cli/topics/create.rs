@@ -4,32 +4,32 @@ use crate::connect::Connect;
 use crate::error::{CliError, Exit};
 use crate::output::{Output, say};
 use crate::table::Table;
-use logbus_model::ErrorCode;
+use logbus_model::{ErrorCode, plural};
 use logbus_ops::Outcome;
 use logbus_ops::topics::{self, CreatedTopic, NewTopic};
 
 /// Create topics
 #[derive(Debug, clap::Args)]
 pub struct Args {
-    /// Names
+    /// Topics to create
     #[arg(required = true, value_name = "TOPIC")]
     names: Vec<String>,
-    /// Partitions of each [default: the cluster's num.partitions]
+    /// Number of partitions [default: the cluster's num.partitions]
     #[arg(short, long, value_name = "N", value_parser = clap::value_parser!(i32).range(1..))]
     partitions: Option<i32>,
-    /// Replicas of each partition [default: the cluster's default.replication.factor]
+    /// Replication factor [default: the cluster's default.replication.factor]
     #[arg(short, long, value_name = "N", visible_alias = "rf", value_parser = clap::value_parser!(i16).range(1..))]
     replication_factor: Option<i16>,
-    /// Brokers of each partition, replicas by colon, partitions by comma: 1:2,2:3
+    /// Replica assignment, with colons between broker ids and commas between partitions, such as 1:2,2:3
     #[arg(long, value_name = "1:2,…", conflicts_with_all = ["partitions", "replication_factor"], value_parser = parse_assignment)]
     assignment: Option<Assignment>,
-    /// Setting of the topic; may be repeated
+    /// Set a topic config; may be repeated
     #[arg(short, long = "config", value_name = "NAME=VALUE", value_parser = crate::configs::parse_pair)]
     configs: Vec<(String, String)>,
-    /// Accept a topic that is there already
+    /// Do not fail if a topic already exists
     #[arg(long)]
     if_not_exists: bool,
-    /// Ask whether it could be done, change nothing
+    /// Validate the change without applying it
     #[arg(long)]
     dry_run: bool,
     #[command(flatten)]
@@ -44,7 +44,7 @@ struct Assignment(Vec<Vec<i32>>);
 fn parse_assignment(text: &str) -> Result<Assignment, String> {
     let ids = |part: &str| part.split(':').map(|id| id.trim().parse::<i32>()).collect::<Result<Vec<_>, _>>();
     let parsed = text.split(',').map(ids).collect::<Result<Vec<_>, _>>();
-    parsed.map(Assignment).map_err(|_| format!("`{text}` is not broker ids such as 1:2,2:3"))
+    parsed.map(Assignment).map_err(|_| format!("`{text}` is not a replica assignment such as 1:2,2:3"))
 }
 
 impl Args {
@@ -73,17 +73,21 @@ impl Args {
             return Ok(super::sum_up("create", &outcomes));
         }
         for outcome in &there {
-            note!("{} exists already", outcome.name);
+            note!("topic {} already exists", outcome.name);
         }
         for outcome in &outcomes {
             if let Ok(topic) = &outcome.result {
                 let verb = if dry_run { "would create" } else { "created" };
                 let shape = if topic.partitions > 0 {
-                    format!(": {} partitions, RF {}", topic.partitions, topic.replication_factor)
+                    format!(
+                        " ({}, replication factor {})",
+                        plural(topic.partitions, "partition"),
+                        topic.replication_factor
+                    )
                 } else {
                     String::new()
                 };
-                say(&format!("{verb} {}{shape}\n", outcome.name))?;
+                say(&format!("{verb} topic {}{shape}\n", outcome.name))?;
             }
         }
         Ok(super::sum_up("create", &outcomes))

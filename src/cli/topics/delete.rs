@@ -5,7 +5,7 @@ use crate::connect::Connect;
 use crate::display;
 use crate::error::{CliError, Exit};
 use crate::output::Output;
-use logbus_model::{ErrorCode, SuggestedCommand};
+use logbus_model::{ErrorCode, SuggestedCommand, plural};
 use logbus_ops::topics::ListedTopic;
 use logbus_ops::topics::busy::{Back, BusyTopic, busy};
 use logbus_ops::workflows::topic_deletion::TopicDeletion;
@@ -14,16 +14,16 @@ use logbus_ops::{OpsError, Outcome, topics};
 /// Delete topics and their records
 #[derive(Debug, clap::Args)]
 pub struct Args {
-    /// Names
+    /// Topics to delete
     #[arg(required = true, value_name = "TOPIC")]
     names: Vec<String>,
-    /// Delete; without it, show what would be deleted
+    /// Apply the change; without this flag, only show it
     #[arg(short, long, alias = "execute")]
     yes: bool,
-    /// Show what would be deleted, as without --yes
+    /// Only show the change (the default)
     #[arg(long, conflicts_with = "yes")]
     dry_run: bool,
-    /// Accept a topic that is not there
+    /// Do not fail if a topic does not exist
     #[arg(long)]
     if_exists: bool,
     #[command(flatten)]
@@ -43,7 +43,7 @@ impl Args {
         deletion.active.iter().for_each(warn);
         for Outcome { name, result } in &deletion.outcomes {
             match result {
-                Ok(()) => actions.did(name, &format!("deleted {name}"))?,
+                Ok(()) => actions.did(name, &format!("deleted topic {name}"))?,
                 Err(refusal) if self.if_exists && refusal.code == ErrorCode::UnknownTopicOrPartition => {}
                 Err(refusal) => actions.refused(name, &super::refusal_of("delete", name, refusal)),
             }
@@ -73,56 +73,52 @@ impl Args {
     }
 }
 
-/// What would go with a topic.
+/// Describes what deleting a topic would remove.
 pub fn would_delete(topic: &ListedTopic) -> String {
     let ListedTopic { name, partitions, detail, .. } = topic;
     let records = display::or_empty(detail.records, display::count);
     let size = display::or_empty(detail.bytes, display::size);
-    format!("would delete {name}: {partitions} partitions, {records} records, {size}")
+    format!("would delete topic {name} ({}, {}, {size})", plural(partitions, "partition"), plural(records, "record"))
 }
 
-/// There is nothing to delete.
+/// Returns the error for a topic that does not exist.
 pub fn not_there(name: &str) -> CliError {
-    CliError::failed(format!("{name}: there is no such topic"))
-        .with_hint("`logbus topics list` shows the topics there are")
+    CliError::failed(format!("topic {name} does not exist")).with_hint("`logbus topics list` shows the existing topics")
 }
 
 fn warn(topic: &BusyTopic) {
     note!("{}", warning(topic));
 }
 
-/// Whoever writes has a deleted topic made anew, with as many partitions as the cluster makes by default.
+/// Returns the warning for a topic that is still being written to. Its producers may auto-create it again with the
+/// cluster's defaults.
 pub fn warning(topic: &BusyTopic) -> String {
     let who = match topic.producers {
-        0 => "records came within the last seconds".to_owned(),
-        1 => "1 producer is at work".to_owned(),
-        n => format!("{n} producers are at work"),
+        0 => "records arrived in the last few seconds".to_owned(),
+        1 => "1 producer is active".to_owned(),
+        n => format!("{n} producers are active"),
     };
     let then = match topic.is_made_anew {
-        Some(false) => "they will fail once it is gone",
-        _ => "unless they stop, they have it made anew with the cluster's defaults (auto.create.topics.enable)",
+        Some(false) => "writes will fail once it is deleted",
+        _ => "further writes will recreate it with the cluster's defaults (auto.create.topics.enable)",
     };
-    format!("warning: {} is still written to: {who}; {then}", topic.topic)
+    format!("warning: topic {} is still being written to: {who}; {then}", topic.topic)
 }
 
-/// A topic that was deleted is there again.
+/// Returns the error for a deleted topic that a client has auto-created again.
 pub fn is_back(back: &Back) -> CliError {
     let Back { before, partitions, replication_factor } = back;
     let name = &before.topic;
     let text = format!(
-        "{name} is there again: a client that still uses it had it made, with {} and RF {replication_factor}; it \
-         had {} and RF {}",
-        count(*partitions),
-        count(before.partitions),
+        "topic {name} was recreated by a client that still uses it, with {} and replication factor \
+         {replication_factor}; it had {} and replication factor {}",
+        plural(partitions, "partition"),
+        plural(before.partitions, "partition"),
         before.replication_factor
     );
     CliError::failed(text).with_hint(format!(
-        "stop who writes (`{}`) and delete it again; or, to keep it, `{}`",
+        "stop its producers (`{}`) and delete it again; or, to keep it, run `{}`",
         SuggestedCommand::new("producers list").arg(name),
         SuggestedCommand::new("topics alter").arg(name).option("-p", before.partitions)
     ))
-}
-
-fn count(partitions: usize) -> String {
-    format!("{partitions} partition{}", if partitions == 1 { "" } else { "s" })
 }

@@ -12,13 +12,14 @@ use crate::partial_answer::PartialAnswer;
 use crate::style::Style;
 use crate::table::Table;
 use logbus_client::{Cluster, Isolation, OffsetAt, Topics};
+use logbus_model::plural;
 use logbus_ops::topics::{self, DescribedTopic, PartitionProblem, Problem};
 use logbus_ops::{OpsError, Refusal};
 
-/// Show partitions, settings and what is wrong
+/// Show a topic's partitions, configs and problems
 #[derive(Debug, clap::Args)]
 pub struct Args {
-    /// Names; none for all topics
+    /// Topics to describe [default: all]
     #[arg(value_name = "TOPIC")]
     names: Vec<String>,
     /// Only partitions whose ISR is smaller than their replica set
@@ -27,10 +28,10 @@ pub struct Args {
     /// Only partitions without a live leader
     #[arg(long, visible_alias = "unavailable-partitions")]
     unavailable: bool,
-    /// Only partitions with fewer in sync than min.insync.replicas
+    /// Only partitions whose ISR is smaller than min.insync.replicas
     #[arg(long, visible_alias = "under-min-isr-partitions")]
     under_min_isr: bool,
-    /// Only partitions with exactly min.insync.replicas in sync
+    /// Only partitions whose ISR size equals min.insync.replicas
     #[arg(long, visible_alias = "at-min-isr-partitions")]
     at_min_isr: bool,
     #[command(flatten)]
@@ -70,14 +71,13 @@ impl Args {
         let names = (!self.names.is_empty()).then(|| self.names.clone());
         if wanted.is_empty() {
             let look = |cluster| async move { look(&cluster, names.as_deref()).await };
-            let (described, evidence) = self.connect.run_proven("asking for partitions, offsets and sizes", look)?;
+            let (described, evidence) = self.connect.run_proven("fetching partitions, offsets and sizes", look)?;
             Ok(self.show(described)?.or(PartialAnswer::of(&evidence).end(true)))
         } else {
-            let (found, evidence) =
-                self.connect.run_proven("asking for the state of partitions", |cluster| async move {
-                    let (topics, refused) = split(topics::describe(&cluster, names.as_deref(), 2000).await?);
-                    Ok::<_, OpsError>((topics::problems(&cluster, &topics, &wanted).await?, refused))
-                })?;
+            let (found, evidence) = self.connect.run_proven("fetching partition states", |cluster| async move {
+                let (topics, refused) = split(topics::describe(&cluster, names.as_deref(), 2000).await?);
+                Ok::<_, OpsError>((topics::problems(&cluster, &topics, &wanted).await?, refused))
+            })?;
             let untold = PartialAnswer::of(&evidence);
             if found.0.is_empty() && !untold.is_empty() && self.output.is_table() {
                 return Ok(untold.end(false));
@@ -97,7 +97,7 @@ impl Args {
     fn show_problems(&self, found: Vec<Problem>, refused: &[(String, Refusal)]) -> Result<Exit, CliError> {
         let names = || found.iter().map(|p| format!("{}-{}", p.topic, p.partition.partition)).collect();
         if found.is_empty() && self.output.is_table() {
-            note!("no partition is in that state");
+            note!("no partitions match");
             return Ok(report(1, refused));
         }
         self.output.show("partition-problems", &found, names, |_, _| {
@@ -125,7 +125,7 @@ impl Args {
 fn report(shown: usize, refused: &[(String, Refusal)]) -> Exit {
     for (name, refusal) in refused {
         CliError::failed(format!("{name}: {}", refusal.text()))
-            .with_hint("`logbus topics list` shows the topics there are")
+            .with_hint("`logbus topics list` shows the existing topics")
             .print();
     }
     match (shown, refused.len()) {
@@ -174,14 +174,14 @@ async fn look(cluster: &Cluster, names: Option<&[String]>) -> Result<(Vec<Shown>
     Ok((shown.collect(), refused))
 }
 
-/// One topic as a person reads it: what it is, its own settings, its partitions, and what is wrong.
+/// Renders the detail view of a topic: summary, config overrides, partitions and problems.
 fn page(shown: &Shown, wide: bool) -> String {
     let topic = &shown.topic;
     let mut text = format!(
-        "{}   id {}   {} partitions   RF {}   min ISR {}   retention {}\n",
+        "{}   id {}   {}   RF {}   min ISR {}   retention {}\n",
         topic.name,
         topic.id,
-        topic.partitions.len(),
+        plural(topic.partitions.len(), "partition"),
         topic.replication_factor(),
         topic.min_isr(),
         retention(topic),
@@ -192,7 +192,7 @@ fn page(shown: &Shown, wide: bool) -> String {
         text.push_str(&format!("overrides: {}\n", overrides.join(", ")));
     }
     text.push('\n');
-    // The head of the page names the topic.
+    // Drop the TOPIC column, because the heading names the topic.
     let table = partitions(std::slice::from_ref(shown), wide, Style::Human);
     let columns: Vec<usize> = (1..table.headers().count()).collect();
     text.push_str(&table.with_columns(&columns).render());
@@ -232,7 +232,7 @@ fn partitions(all: &[Shown], wide: bool, style: Style) -> Table {
     table
 }
 
-/// One line about partitions that miss replicas; empty when none does.
+/// Returns a line about under-replicated partitions, or an empty string if there are none.
 fn under_replicated(topic: &DescribedTopic) -> String {
     let shrunk = topic.partitions.iter().filter(|p| p.isr.len() < p.replicas.len());
     let out: std::collections::BTreeSet<i32> =
@@ -242,9 +242,9 @@ fn under_replicated(topic: &DescribedTopic) -> String {
     }
     let out: Vec<i32> = out.into_iter().collect();
     format!(
-        "{} of {} partitions are under-replicated: broker {} is out.   next: logbus brokers list\n",
+        "under-replicated: {} of {}; brokers out of sync: {}   next: logbus brokers list\n",
         shrunk.count(),
-        topic.partitions.len(),
+        plural(topic.partitions.len(), "partition"),
         display::ids(&out),
     )
 }
@@ -258,7 +258,7 @@ fn retention(topic: &DescribedTopic) -> String {
         (None, None) => display::EMPTY.into(),
         (Some(..0), None) => "unlimited".into(),
         (Some(ms @ 0..), None) => display::millis(ms),
-        (Some(ms @ 0..), Some(bytes)) => format!("{} or {} a partition", display::millis(ms), display::size(bytes)),
-        (_, Some(bytes)) => format!("{} a partition", display::size(bytes)),
+        (Some(ms @ 0..), Some(bytes)) => format!("{} or {} per partition", display::millis(ms), display::size(bytes)),
+        (_, Some(bytes)) => format!("{} per partition", display::size(bytes)),
     }
 }

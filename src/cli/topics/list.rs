@@ -10,10 +10,10 @@ use crate::table::Table;
 use logbus_model::TimestampMs;
 use logbus_ops::topics::{self, ListedTopic};
 
-/// List topics with size and state
+/// List topics with their size and state
 #[derive(Debug, clap::Args)]
 pub struct Args {
-    /// Show the cluster's own topics too
+    /// Include internal topics
     #[arg(long)]
     internal: bool,
     #[command(flatten)]
@@ -30,7 +30,7 @@ impl Args {
     fn report(self) -> Result<Exit, CliError> {
         let detail = self.output.needs_rows();
         let operation = |cluster| async move { topics::list(&cluster, self.internal, detail).await };
-        let (listed, evidence) = self.connect.run_proven("asking every broker", operation)?;
+        let (listed, evidence) = self.connect.run_proven("querying all brokers", operation)?;
         let untold = PartialAnswer::of(&evidence);
         let names = || listed.iter().map(|t| t.name.clone()).collect();
         self.output.show("topics", &listed, names, |wide, style| table(&listed, evidence.is_whole(), wide, style))?;
@@ -41,7 +41,7 @@ impl Args {
     }
 }
 
-/// `is_proven` is whether everybody answered for it.
+/// Returns the STATE cell. `is_complete` is whether every node responded.
 fn state(topic: &ListedTopic, is_proven: bool) -> String {
     match (topic.offline, topic.under_replicated) {
         (0, 0) if is_proven => "ok".into(),

@@ -8,28 +8,29 @@ use crate::error::{CliError, Exit};
 use crate::output::Listing;
 use crate::style::Style;
 use crate::table::Table;
+use logbus_model::plural;
 use logbus_ops::topics::skew::{self, Skew};
 
-/// Show how evenly a topic is spread: hot partitions, and the keys that make them so
+/// Show hot partitions and hot keys
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
 Examples:
   logbus topics skew orders
   logbus topics skew orders --sample 100000 --keys 20
-  logbus topics skew orders --max 2               exit code 5 when a partition has twice its share")]
+  logbus topics skew orders --max 2               exit code 5 if a partition exceeds twice the mean")]
 pub struct Args {
-    /// The topic
+    /// Topic to analyze
     topic: String,
-    /// Over which time rates are measured
+    /// Time window for measuring rates
     #[arg(long, value_name = "TIME", default_value = "10m", value_parser = display::parse_duration)]
     window: Duration,
-    /// How many of the last records to read for their keys; 0 reads none
+    /// Number of recent records to sample for keys; 0 disables sampling
     #[arg(long, value_name = "RECORDS", default_value_t = 10_000)]
     sample: u64,
-    /// How many keys to show
+    /// Number of keys to show
     #[arg(long, value_name = "N", default_value_t = 10)]
     keys: usize,
-    /// Exit with 5 when a partition has more than so many times its share
+    /// Exit with code 5 if a partition has more than this multiple of the mean
     #[arg(long, value_name = "FACTOR")]
     max: Option<f64>,
     #[command(flatten)]
@@ -52,14 +53,14 @@ impl Args {
         self.output.show_pages("skew", &skew, names, |_| page(&skew), |_, style| partitions(&skew, style))?;
         if let Some(max) = self.max.filter(|max| skew.worst() > *max) {
             let error =
-                CliError::failed(format!("a partition of {} has {:.1} times its share", skew.topic, skew.worst()));
-            let hint = format!("--max is {max}; another key, or a key with something added to it, spreads records");
+                CliError::failed(format!("a partition of {} has {:.1} times the mean", skew.topic, skew.worst()));
+            let hint = format!("--max is {max}; use a different or salted key to spread records more evenly");
             return Err(error.with_exit(Exit::ConditionFails).with_hint(hint));
         }
         if !skew.untold.is_empty() {
             let places = display::ids(&skew.untold);
-            CliError::failed(format!("{}: partitions {places} do not tell what they hold", skew.topic))
-                .with_hint("`logbus topics describe --unavailable` shows partitions without leader, and who has them")
+            CliError::failed(format!("topic {}: offsets are unavailable for these partitions: {places}", skew.topic))
+                .with_hint("`logbus topics describe --unavailable` shows leaderless partitions and their replicas")
                 .print();
             return Ok(Exit::Partly);
         }
@@ -79,8 +80,8 @@ fn page(skew: &Skew) -> String {
                 format!("{:.1}", key.records as f64 * 100.0 / skew.sampled.max(1) as f64),
             ]);
         }
-        let sampled = display::grouped(i64::try_from(skew.sampled).unwrap_or(i64::MAX));
-        text.push_str(&format!("\nkeys of the last {sampled} records\n{}", table.render()));
+        let sampled = plural(display::grouped(i64::try_from(skew.sampled).unwrap_or(i64::MAX)), "record");
+        text.push_str(&format!("\nkeys of the last {sampled}\n{}", table.render()));
     }
     text
 }

@@ -6,31 +6,31 @@ use crate::error::{CliError, Exit};
 use crate::output::{Output, say};
 use crate::style::Style;
 use crate::table::Table;
-use logbus_model::TimestampMs;
+use logbus_model::{TimestampMs, plural};
 use logbus_ops::records::{self, Trim, TrimTo};
 
-/// Delete the oldest records of a topic, up to an offset or a time
+/// Delete a topic's oldest records, up to an offset or a time
 #[derive(Debug, clap::Args)]
 #[command(group = clap::ArgGroup::new("to").required(true))]
 pub struct Args {
-    /// The topic
+    /// Topic to trim
     topic: String,
     /// Only these partitions
-    #[arg(short, long, value_name = "P,…", value_delimiter = ',')]
+    #[arg(short, long, value_name = "PARTITION,…", value_delimiter = ',')]
     partitions: Vec<i32>,
-    /// Keep this offset and what comes after it
-    #[arg(long, value_name = "N", group = "to", value_parser = clap::value_parser!(i64).range(0..))]
+    /// Delete records before this offset
+    #[arg(long, value_name = "OFFSET", group = "to", value_parser = clap::value_parser!(i64).range(0..))]
     offset: Option<i64>,
-    /// Keep the first record of this time and what comes after it, such as `yesterday 14:00Z` or -1h
+    /// Delete records before the first one at or after this time, such as `yesterday 14:00Z` or -1h
     #[arg(long, value_name = "TIME", group = "to", allow_hyphen_values = true, value_parser = parse_time)]
     time: Option<TimestampMs>,
-    /// Keep nothing of what is there now
+    /// Delete all current records
     #[arg(long, group = "to")]
     all: bool,
-    /// Delete; without it, show what would be deleted
+    /// Apply the change; without this flag, only show it
     #[arg(short, long, alias = "execute")]
     yes: bool,
-    /// Show what would be deleted, as without --yes
+    /// Only show the change (the default)
     #[arg(long, conflicts_with = "yes")]
     dry_run: bool,
     #[command(flatten)]
@@ -67,11 +67,11 @@ impl Args {
             }
         }
         if self.output.is_table() && !self.yes {
-            let records = trims.iter().map(Trim::records).sum();
+            let records: i64 = trims.iter().map(Trim::records).sum();
             say(&format!(
-                "would delete {} records in {} partitions. Nothing was changed: add --yes to delete.\n",
-                display::grouped(records),
-                trims.iter().filter(|t| t.records() > 0).count()
+                "would delete {} in {}. Nothing was changed: add --yes to delete.\n",
+                plural(display::grouped(records), "record"),
+                plural(trims.iter().filter(|t| t.records() > 0).count(), "partition")
             ))?;
         }
         Ok(match refused {
