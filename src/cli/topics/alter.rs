@@ -69,7 +69,7 @@ impl Args {
                 Err(refusal) => actions.refused(name, &super::refusal_of("alter", name, refusal)),
             }
         }
-        actions.finish("omit --dry-run to add the partitions")
+        actions.finish("leave out --dry-run to add the partitions")
     }
 
     fn replicate(self, factor: usize) -> Result<Exit, CliError> {
@@ -83,7 +83,7 @@ impl Args {
         if self.dry_run {
             carry_out::show(&plan, &self.output)?;
             if !plan.moves.is_empty() && self.output.is_table() {
-                say("Nothing was changed: omit --dry-run to start the reassignment.\n")?;
+                say("Nothing was changed: leave out --dry-run to start the reassignment.\n")?;
             }
             return Ok(Exit::Done);
         }
