@@ -11,21 +11,21 @@ use super::error::{CliError, Exit};
 use super::table::Table;
 use logbus_ops::acls::{self, Acl, CLUSTER_NAME, Pattern, PatternType, ResourceType};
 
-/// The verbs.
+/// Subcommands of `logbus acls`.
 #[derive(Debug, Subcommand)]
 pub enum Verb {
-    /// List who may do what
+    /// List ACLs
     List(list::Args),
-    /// Allow or deny somebody something
+    /// Add ACLs that allow or deny operations
     Add(add::Args),
-    /// Say which entry allows or denies somebody something, or which is missing; exit code 5 if it is not allowed
+    /// Explain why an operation is allowed or denied (exit code 5 if denied)
     Explain(explain::Args),
-    /// Remove entries; shows them, needs --yes to change anything
+    /// Remove ACLs (dry run without --yes)
     Remove(remove::Args),
 }
 
 impl Verb {
-    /// Runs the verb.
+    /// Runs the subcommand.
     pub fn run(self) -> Result<Exit, CliError> {
         match self {
             Verb::List(args) => args.run(),
@@ -36,25 +36,25 @@ impl Verb {
     }
 }
 
-/// The things that entries are about.
+/// Flags that select the resources of an ACL.
 #[derive(Clone, Debug, Args)]
 struct Resources {
-    /// A topic; '*' for all; may be repeated
+    /// Topic name, or '*' for all topics (repeatable)
     #[arg(long = "topic", value_name = "NAME", help_heading = "Resources")]
     topics: Vec<String>,
-    /// A group; '*' for all; may be repeated
+    /// Group ID, or '*' for all groups (repeatable)
     #[arg(long = "group", value_name = "NAME", help_heading = "Resources")]
     groups: Vec<String>,
-    /// A transactional id; '*' for all; may be repeated
+    /// Transactional ID, or '*' for all (repeatable)
     #[arg(long = "transactional-id", value_name = "ID", help_heading = "Resources")]
     transactional_ids: Vec<String>,
-    /// A delegation token, by id; may be repeated
+    /// Delegation token ID (repeatable)
     #[arg(long = "token", value_name = "ID", help_heading = "Resources")]
     tokens: Vec<String>,
-    /// A user for whom others make tokens, User:name; may be repeated
+    /// User that others create delegation tokens for, as User:NAME (repeatable)
     #[arg(long = "user", value_name = "PRINCIPAL", help_heading = "Resources")]
     users: Vec<String>,
-    /// The cluster as a whole
+    /// The cluster resource
     #[arg(long, help_heading = "Resources")]
     cluster: bool,
 }
@@ -80,11 +80,11 @@ impl Resources {
     }
 }
 
-/// Reads `User:alice`.
+/// Parses a principal such as `User:alice`.
 fn parse_principal(text: &str) -> Result<String, String> {
     acls::parse_principal(text)
         .map(|_| text.to_owned())
-        .map_err(|_| format!("`{text}` is not TYPE:NAME, as User:alice"))
+        .map_err(|_| format!("invalid principal `{text}`: expected TYPE:NAME, such as User:alice"))
 }
 
 fn table(found: &[Acl]) -> Table {
@@ -103,7 +103,7 @@ fn table(found: &[Acl]) -> Table {
     table
 }
 
-/// An entry in one line.
+/// Formats an ACL as one line.
 fn line(Acl { pattern, entry }: &Acl) -> String {
     let host = if entry.host == "*" { String::new() } else { format!(" from {}", entry.host) };
     let verb = entry.permission.word().to_lowercase();

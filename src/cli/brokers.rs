@@ -13,29 +13,29 @@ use clap::Subcommand;
 
 use super::error::{CliError, Exit};
 
-/// The verbs.
+/// Subcommands of `logbus brokers`.
 #[derive(Debug, Subcommand)]
 pub enum Verb {
-    /// List brokers with what they lead and hold
+    /// List brokers with their leader and replica counts
     List(list::Args),
-    /// Show the requests and versions that brokers speak
+    /// Show the API versions that brokers support
     ApiVersions(api_versions::Args),
-    /// Show one broker: where it is, what it holds, what is wrong with it
+    /// Show a broker's address, log directories and out-of-sync replicas
     Describe(describe::Args),
-    /// Show log directories: their disks, their replicas, and which are offline
+    /// Show log directories with their disk usage and state
     LogDirs(log_dirs::Args),
-    /// Say whether a broker can be restarted without anybody noticing; exit code 5 if not
+    /// Check whether a broker can be restarted safely (exit code 5 if not)
     CanRestart(can_restart::Args),
-    /// Take every replica off a broker
+    /// Move all replicas off a broker
     Drain(drain::DrainArgs),
-    /// Even out replicas and bytes over all brokers
+    /// Balance replicas and disk usage across brokers
     Rebalance(drain::RebalanceArgs),
-    /// Hold replication traffic to a rate
+    /// Set, show or remove replication throttles
     Throttle(throttle::Args),
 }
 
 impl Verb {
-    /// Runs the verb.
+    /// Runs the subcommand.
     pub fn run(self) -> Result<Exit, CliError> {
         match self {
             Verb::List(args) => args.run(),

@@ -1,4 +1,4 @@
-//! `logbus cluster`: what any cluster is and was, and a cluster of real processes on this machine.
+//! `logbus cluster`: inspects any cluster, and runs a local cluster of broker processes.
 
 mod describe;
 mod history;
@@ -15,36 +15,36 @@ use super::error::{CliError, Exit};
 use logbus_machine::local_cluster::{LocalError, Node, nodes, pick};
 use logbus_model::shell_word;
 
-/// The verbs.
+/// Subcommands of `logbus cluster`.
 #[derive(Debug, Subcommand)]
 pub enum Verb {
-    /// Show the id, the controller and the brokers of any cluster
+    /// Show the ID, controller and brokers of a cluster
     Describe(describe::DescribeArgs),
-    /// Print the id of any cluster
+    /// Print the cluster ID
     Id(describe::IdArgs),
     /// Check cluster health (same as `logbus health`)
     Health(crate::health::Args),
-    /// Make a cluster here, or start what is down of the one that is here
+    /// Create a local cluster, or start its stopped nodes
     Start(start::Args),
-    /// Stop nodes by a controlled shutdown
+    /// Stop local nodes with a controlled shutdown
     Stop(stop::StopArgs),
-    /// Kill nodes (SIGKILL), as a crash would
+    /// Kill local nodes (SIGKILL) to simulate a crash
     Kill(stop::KillArgs),
-    /// Hold nodes (SIGSTOP), as a stall of the machine would
+    /// Pause local nodes (SIGSTOP) to simulate a stalled machine
     Pause(pause::PauseArgs),
-    /// Let held nodes go on (SIGCONT)
+    /// Resume paused local nodes (SIGCONT)
     Resume(pause::ResumeArgs),
-    /// Show which nodes run, where they listen and who leads
+    /// Show the state, address and role of each local node
     Status(status::Args),
-    /// Tell from a metadata log who led, with which ISR and settings, and why that changed, without a broker
+    /// Show leader, ISR and config changes from a metadata log (offline)
     History(history::Args),
 }
 
 impl Verb {
-    /// Runs the verb.
+    /// Runs the subcommand.
     ///
     /// # Errors
-    /// When there is no such cluster or node, or a process does not do what it should.
+    /// Fails if the cluster or node does not exist, or if a process fails to start or stop.
     pub fn run(self) -> Result<Exit, CliError> {
         match self {
             Verb::Describe(args) => args.run(),
@@ -61,21 +61,21 @@ impl Verb {
     }
 }
 
-/// Where the cluster is.
+/// Location of a local cluster.
 #[derive(Debug, clap::Args)]
 struct Home {
-    /// The cluster's directory
+    /// Directory of the local cluster
     #[arg(short, long, value_name = "DIR", default_value = "./logbus-cluster")]
     dir: PathBuf,
 }
 
 impl Home {
-    /// The nodes with those numbers; all of them when none is given.
+    /// Returns the nodes with the given IDs, or all nodes if `ids` is empty.
     fn nodes(&self, ids: &[i32]) -> Result<Vec<Node>, CliError> {
         Ok(pick(&self.dir, nodes(&self.dir)?, ids)?)
     }
 
-    /// The option as it is typed, for hints.
+    /// Returns the `--dir` flag for hints, or an empty string for the default directory.
     fn option(&self) -> String {
         if self.dir.as_os_str() == "./logbus-cluster" {
             String::new()
@@ -85,7 +85,7 @@ impl Home {
     }
 }
 
-/// Prints how each node's part of the work went; gives the exit code of the whole.
+/// Prints the result for each node and returns the overall exit code.
 fn sum_up(results: Vec<(String, Result<(), LocalError>)>) -> Result<Exit, CliError> {
     let all = results.len();
     let mut failed = 0;
@@ -111,26 +111,28 @@ impl From<LocalError> for CliError {
         match error {
             LocalError::File { action, path, source } => CliError::file(action, &path, &source),
             LocalError::NoCluster(_) => {
-                CliError::failed(message).with_hint("`logbus cluster start --nodes 3 --dir DIR` makes one")
+                CliError::failed(message).with_hint("`logbus cluster start --nodes 3 --dir DIR` creates one")
             }
-            LocalError::Exists { .. } => CliError::failed(message)
-                .with_hint("start it without --nodes and the like; its settings stand in DIR/node-N/server.properties"),
-            LocalError::NoNode { .. } => CliError::failed(message).with_hint("`logbus cluster status` shows them"),
+            LocalError::Exists { .. } => CliError::failed(message).with_hint(
+                "start it without creation flags such as --nodes; its configuration is in \
+                     DIR/node-N/server.properties",
+            ),
+            LocalError::NoNode { .. } => CliError::failed(message).with_hint("`logbus cluster status` lists the nodes"),
             LocalError::Settings { .. } => CliError::failed(message).with_hint("docs/settings.md lists every setting"),
             LocalError::Plan(_) => CliError::usage(message),
             LocalError::Format(_) => {
-                CliError::failed(message).with_hint("`logbus storage info DIR` shows what a directory holds")
+                CliError::failed(message).with_hint("`logbus storage info DIR` shows what a directory contains")
             }
-            LocalError::Busy(_) => CliError::failed(message).with_hint("wait until that one has ended"),
+            LocalError::Busy(_) => CliError::failed(message).with_hint("wait for the other command to finish"),
             LocalError::Ended { log, .. } => {
-                CliError::failed(message).with_details(log).with_hint("DIR/node-N/broker.log has the whole log")
+                CliError::failed(message).with_details(log).with_hint("see DIR/node-N/broker.log for the full log")
             }
             LocalError::Late { log, .. } => CliError::failed(message)
                 .with_exit(Exit::Unreachable)
                 .with_details(log)
-                .with_hint("`logbus cluster status` shows how the nodes are; --timeout gives them more time"),
+                .with_hint("`logbus cluster status` shows the state of the nodes; increase --timeout to wait longer"),
             LocalError::Signal { .. } => {
-                CliError::failed(message).with_hint("run it as the user that started the node")
+                CliError::failed(message).with_hint("run the command as the user that started the node")
             }
         }
     }

@@ -10,19 +10,19 @@ use super::error::{CliError, Exit};
 use logbus_model::SuggestedCommand;
 use logbus_ops::configs::Resource;
 
-/// The verbs.
+/// Subcommands of `logbus configs`.
 #[derive(Debug, Subcommand)]
 pub enum Verb {
-    /// Show settings and where their values come from
+    /// Show configs and the source of each value
     Describe(describe::Args),
-    /// Change settings
+    /// Set configs
     Set(set::SetArgs),
-    /// Let settings fall back to the next place
+    /// Remove config overrides, restoring the inherited values
     Unset(set::UnsetArgs),
 }
 
 impl Verb {
-    /// Runs the verb.
+    /// Runs the subcommand.
     pub fn run(self) -> Result<Exit, CliError> {
         match self {
             Verb::Describe(args) => args.run(),
@@ -32,26 +32,26 @@ impl Verb {
     }
 }
 
-/// What the settings belong to.
+/// Flags that select the config resource.
 #[derive(Clone, Debug, Default, Args)]
 #[group(required = true, multiple = false)]
 pub struct Subject {
-    /// Settings of a topic
+    /// Configs of a topic
     #[arg(long, value_name = "NAME")]
     topic: Option<String>,
-    /// Settings of one broker
+    /// Configs of one broker
     #[arg(long, value_name = "ID")]
     broker: Option<i32>,
-    /// Settings of all brokers
+    /// Cluster-wide default configs of all brokers
     #[arg(long)]
     all_brokers: bool,
-    /// Settings of a group
+    /// Configs of a group
     #[arg(long, value_name = "NAME")]
     group: Option<String>,
-    /// Levels of one broker's loggers
+    /// Log levels of one broker
     #[arg(long, value_name = "ID")]
     broker_logger: Option<i32>,
-    /// Settings of a subscription of client metrics
+    /// Configs of a client metrics subscription
     #[arg(long, value_name = "NAME")]
     client_metrics: Option<String>,
 }
@@ -87,10 +87,10 @@ impl Subject {
     }
 }
 
-/// Reads `name=value`; the value may be empty or hold further `=`.
+/// Parses `name=value`. The value may be empty or contain `=`.
 pub fn parse_pair(text: &str) -> Result<(String, String), String> {
     match text.split_once('=') {
         Some((name, value)) if !name.trim().is_empty() => Ok((name.trim().to_owned(), value.to_owned())),
-        _ => Err(format!("`{text}` is not NAME=VALUE")),
+        _ => Err(format!("expected NAME=VALUE, got `{text}`")),
     }
 }

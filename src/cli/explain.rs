@@ -1,4 +1,4 @@
-//! `logbus explain`: why something is as it is, and the command that changes it.
+//! `logbus explain`: finds the cause of a symptom and suggests the command that fixes it.
 
 mod lso;
 mod throttle;
@@ -7,17 +7,17 @@ use clap::Subcommand;
 
 use super::error::{CliError, Exit};
 
-/// What is to be explained.
+/// Subcommands of `logbus explain`.
 #[derive(Debug, Subcommand)]
 pub enum Verb {
-    /// Show which transaction holds readers of committed records back, and what ends it
+    /// Show the open transactions that block read_committed consumers
     Lso(lso::Args),
-    /// Show which quotas hold for a client, what stands behind them, and whether they slow it down now
+    /// Show which quotas apply to a client and whether it is throttled
     Throttle(throttle::Args),
 }
 
 impl Verb {
-    /// Runs the verb.
+    /// Runs the subcommand.
     pub fn run(self) -> Result<Exit, CliError> {
         match self {
             Verb::Lso(args) => args.run(),

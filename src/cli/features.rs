@@ -7,19 +7,19 @@ use clap::Subcommand;
 
 use super::error::{CliError, Exit};
 
-/// The verbs.
+/// Subcommands of `logbus features`.
 #[derive(Debug, Subcommand)]
 pub enum Verb {
-    /// Show what the cluster supports and what is switched on
+    /// Show supported and finalized feature versions
     Describe(describe::Args),
-    /// Raise features, to a release or one by one
+    /// Upgrade features, individually or to a Kafka release
     Upgrade(change::UpgradeArgs),
-    /// Lower features, to a release or one by one
+    /// Downgrade features, individually or to a Kafka release
     Downgrade(change::DowngradeArgs),
 }
 
 impl Verb {
-    /// Runs the verb.
+    /// Runs the subcommand.
     pub fn run(self) -> Result<Exit, CliError> {
         match self {
             Verb::Describe(args) => args.run(),

@@ -1,19 +1,19 @@
-//! `logbus log-dirs`: the noun under which operators look for what `logbus brokers log-dirs` shows.
+//! `logbus log-dirs`: an alias of `logbus brokers log-dirs`, under the name that operators look for.
 
 use clap::Subcommand;
 
 use super::brokers::log_dirs;
 use super::error::{CliError, Exit};
 
-/// The verbs.
+/// Subcommands of `logbus log-dirs`.
 #[derive(Debug, Subcommand)]
 pub enum Verb {
-    /// Show log directories: their disks, their replicas, and which are offline
+    /// Show log directories with their disk usage and state
     Describe(log_dirs::Args),
 }
 
 impl Verb {
-    /// Runs the verb.
+    /// Runs the subcommand.
     pub fn run(self) -> Result<Exit, CliError> {
         match self {
             Verb::Describe(args) => args.run(),

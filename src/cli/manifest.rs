@@ -1,4 +1,4 @@
-//! `logbus export`, `plan` and `apply`: a cluster's topics, settings, quotas, users and ACLs as a file.
+//! `logbus export`, `plan` and `apply`: manage a cluster's topics, configs, quotas, users and ACLs with a manifest.
 
 mod change;
 mod export;

@@ -9,20 +9,20 @@ use clap::Subcommand;
 
 use super::error::{CliError, Exit};
 
-/// The verbs.
+/// Subcommands of `logbus partitions`.
 #[derive(Debug, Subcommand)]
 pub enum Verb {
-    /// Elect leaders: the preferred replicas, or any that are left
+    /// Run a preferred or unclean leader election
     Elect(elect::Args),
-    /// Move replicas to another log directory of their broker
+    /// Move replicas to another log directory on the same broker
     MoveDir(move_dir::Args),
-    /// Move replicas between brokers
+    /// Reassign replicas between brokers
     #[command(subcommand)]
     Reassign(reassign::Verb),
 }
 
 impl Verb {
-    /// Runs the verb.
+    /// Runs the subcommand.
     pub fn run(self) -> Result<Exit, CliError> {
         match self {
             Verb::Elect(args) => args.run(),

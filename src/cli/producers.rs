@@ -11,22 +11,22 @@ use crate::style::Style;
 use logbus_client::At;
 use logbus_ops::transactions::{self, Producer};
 
-/// The verbs.
+/// Subcommands of `logbus producers`.
 #[derive(Debug, Subcommand)]
 pub enum Verb {
-    /// List the producers that the partitions of a topic remember
+    /// List the active producers of a topic's partitions
     List(Args),
 }
 
-/// List the producers that the partitions of a topic remember
+/// List the active producers of a topic's partitions
 #[derive(Debug, clap::Args)]
 pub struct Args {
-    /// The topic
+    /// Topic name
     topic: String,
-    /// Only these partitions
+    /// Only show these partitions
     #[arg(short, long = "partition", value_name = "ID", value_delimiter = ',')]
     partitions: Vec<i32>,
-    /// Ask the replicas on this broker, not the leaders
+    /// Query the replicas on this broker instead of the leaders
     #[arg(long, value_name = "ID")]
     broker: Option<i32>,
     #[command(flatten)]
@@ -35,7 +35,7 @@ pub struct Args {
     output: Listing,
 }
 
-/// A producer and the partition that remembers it.
+/// A producer's state in one partition.
 #[derive(Debug, serde::Serialize)]
 struct Row {
     topic: String,
@@ -45,7 +45,7 @@ struct Row {
 }
 
 impl Verb {
-    /// Runs the verb.
+    /// Runs the subcommand.
     pub fn run(self) -> Result<Exit, CliError> {
         let Verb::List(args) = self;
         args.run()

@@ -7,19 +7,19 @@ use clap::Subcommand;
 
 use super::error::{CliError, Exit};
 
-/// The verbs.
+/// Subcommands of `logbus quorum`.
 #[derive(Debug, Subcommand)]
 pub enum Verb {
-    /// Show who keeps the metadata log, who leads, and who is behind
+    /// Show the metadata quorum's leader, voters, observers and lag
     Describe(describe::Args),
-    /// Give a controller a vote
+    /// Add a controller to the quorum as a voter
     Add(change::AddArgs),
-    /// Take the vote from a controller
+    /// Remove a voter from the quorum
     Remove(change::RemoveArgs),
 }
 
 impl Verb {
-    /// Runs the verb.
+    /// Runs the subcommand.
     pub fn run(self) -> Result<Exit, CliError> {
         match self {
             Verb::Describe(args) => args.run(),

@@ -8,21 +8,21 @@ use clap::{Args, Subcommand};
 use super::error::{CliError, Exit};
 use logbus_ops::quotas::{EntityType, Filter, Part};
 
-/// The verbs.
+/// Subcommands of `logbus quotas`.
 #[derive(Debug, Subcommand)]
 pub enum Verb {
-    /// List quotas and who they are for
+    /// List client quotas
     List(show::ListArgs),
-    /// Show the quotas of one user, client or address
+    /// Show the quotas of a user, client ID or IP address
     Describe(show::DescribeArgs),
     /// Set quotas
     Set(change::SetArgs),
-    /// Take quotas away
+    /// Remove quotas
     Unset(change::UnsetArgs),
 }
 
 impl Verb {
-    /// Runs the verb.
+    /// Runs the subcommand.
     pub fn run(self) -> Result<Exit, CliError> {
         match self {
             Verb::List(args) => args.run(),
@@ -33,26 +33,26 @@ impl Verb {
     }
 }
 
-/// Who a quota is for: a user, a client, a client of a user, or an address.
+/// Flags that select a quota entity: a user, a client ID, both, or an IP address.
 #[derive(Clone, Debug, Args)]
 #[group(required = true, multiple = true)]
 pub struct Entity {
-    /// A user
+    /// User name
     #[arg(long, value_name = "NAME", conflicts_with_all = ["default_user", "ip", "default_ip"])]
     user: Option<String>,
-    /// Every user without a quota of the name's own
+    /// Default for users that have no quota of their own
     #[arg(long, conflicts_with_all = ["ip", "default_ip"])]
     default_user: bool,
-    /// Clients with this client.id
+    /// Client ID (client.id)
     #[arg(long, value_name = "ID", conflicts_with_all = ["default_client", "ip", "default_ip"])]
     client_id: Option<String>,
-    /// Every client without a quota of the id's own
+    /// Default for client IDs that have no quota of their own
     #[arg(long, conflicts_with_all = ["ip", "default_ip"])]
     default_client: bool,
-    /// Connections from this address
+    /// Client IP address
     #[arg(long, value_name = "ADDRESS", conflicts_with = "default_ip")]
     ip: Option<String>,
-    /// Every address without a quota of its own
+    /// Default for IP addresses that have no quota of their own
     #[arg(long)]
     default_ip: bool,
 }
@@ -76,7 +76,7 @@ impl Entity {
     }
 }
 
-/// `user alice, client default`.
+/// Formats an entity as `user alice, client (default)`.
 fn shown(parts: &[Part]) -> String {
     let part = |part: &Part| format!("{} {}", word(part.kind), part.name.as_deref().unwrap_or("(default)"));
     parts.iter().map(part).collect::<Vec<_>>().join(", ")

@@ -9,21 +9,21 @@ use clap::Subcommand;
 
 use super::error::{CliError, Exit};
 
-/// The verbs.
+/// Subcommands of `logbus transactions`.
 #[derive(Debug, Subcommand)]
 pub enum Verb {
-    /// List transactional ids with their state
+    /// List transactional IDs and their states
     List(list::Args),
-    /// Show the state of transactional ids and the partitions they write to
+    /// Show the state and partitions of transactions
     Describe(describe::Args),
-    /// Find transactions that no coordinator will end
+    /// Find hanging transactions, which no coordinator will complete
     FindHanging(find_hanging::Args),
-    /// End an open transaction; shows it, needs --yes to change anything
+    /// Abort an open transaction (dry run without --yes)
     Abort(abort::Args),
 }
 
 impl Verb {
-    /// Runs the verb.
+    /// Runs the subcommand.
     pub fn run(self) -> Result<Exit, CliError> {
         match self {
             Verb::List(args) => args.run(),

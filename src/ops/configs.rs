@@ -323,7 +323,7 @@ pub async fn alter_at(
     let response = cluster.request(target, &request).await?;
     for r in response.responses {
         Refusal::check(r.error_code, r.error_message)
-            .map_err(|refusal| refusal.about(format!("cannot change the settings of {resource}")))?;
+            .map_err(|refusal| refusal.about(format!("cannot alter the configs of {resource}")))?;
     }
     Ok(())
 }
@@ -375,7 +375,7 @@ pub(crate) async fn alter_many(
                     Refusal::check(ErrorCode::UnknownServerError.code(), Some("missing from the response".to_owned()))
                 }
             };
-            results.push(result.map_err(|refusal| refusal.about(format!("cannot change the settings of {resource}"))));
+            results.push(result.map_err(|refusal| refusal.about(format!("cannot alter the configs of {resource}"))));
         }
     }
     Ok(results)

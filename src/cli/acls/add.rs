@@ -10,36 +10,36 @@ use logbus_client::Cluster;
 use logbus_ops::acls::{self, Acl, Entry, Filter, Operation, PatternType, Permission};
 use logbus_ops::cluster::Side;
 
-/// Allow or deny somebody something
+/// Add ACLs that allow or deny operations
 #[derive(Debug, clap::Args)]
 pub struct Args {
     #[command(flatten)]
     resources: Resources,
-    /// The names are beginnings of names
+    /// Treat the resource names as prefixes
     #[arg(long)]
     prefixed: bool,
-    /// Who may, User:name; User:* is everybody; may be repeated
+    /// Principal to allow, as User:NAME, or User:* for all users (repeatable)
     #[arg(long, value_name = "PRINCIPAL", value_parser = parse_principal, required_unless_present = "deny")]
     allow: Vec<String>,
-    /// Who may not, whatever else allows it; may be repeated
+    /// Principal to deny; takes precedence over any ACL that allows (repeatable)
     #[arg(long, value_name = "PRINCIPAL", value_parser = parse_principal, conflicts_with_all = ["producer", "consumer"])]
     deny: Vec<String>,
-    /// From which addresses; all without it
+    /// Client address that the ACLs apply to, or '*' for all hosts (repeatable)
     #[arg(long = "host", value_name = "ADDRESS", default_value = "*")]
     hosts: Vec<String>,
-    /// What: read, write, describe, …; all without it
+    /// Operations, such as read, write or describe [default: all]
     #[arg(long = "operation", value_name = "OPERATION", value_delimiter = ',', value_parser = Operation::parse)]
     operations: Vec<Operation>,
-    /// What a producer needs on the topics and transactional ids
+    /// Add the ACLs that a producer needs on the topics and transactional IDs
     #[arg(long, conflicts_with = "operations")]
     producer: bool,
-    /// What a consumer needs on the topics and groups
+    /// Add the ACLs that a consumer needs on the topics and groups
     #[arg(long, conflicts_with = "operations")]
     consumer: bool,
-    /// With --producer: idempotence without a transactional id
+    /// With --producer, also allow idempotent writes without a transactional ID
     #[arg(long, requires = "producer")]
     idempotent: bool,
-    /// Show what would be added, change nothing
+    /// Show the ACLs that would be added, without adding them
     #[arg(long)]
     dry_run: bool,
     #[command(flatten)]
@@ -79,14 +79,14 @@ impl Args {
     }
 
     fn preview(&self, cluster: &Cluster, side: Side, wanted: &[Acl]) -> Result<Exit, CliError> {
-        // A cluster without an authorizer takes none.
+        // This fails on a cluster without an authorizer, as adding the ACLs would.
         let there = block_on(acls::list(cluster, side, &Filter::default()))??;
         if !self.output.is_table() {
             self.output.show("acls_to_add", wanted, || names(wanted), |_, _| table(wanted))?;
             return Ok(Exit::Done);
         }
         for acl in wanted {
-            let known = if there.contains(acl) { ", which is there already" } else { "" };
+            let known = if there.contains(acl) { " (already exists)" } else { "" };
             say(&format!("would add {}{known}\n", line(acl)))?;
         }
         say("Nothing was changed: leave out --dry-run to add.\n")?;
@@ -97,8 +97,8 @@ impl Args {
         let pattern = if self.prefixed { PatternType::Prefixed } else { PatternType::Literal };
         let things = self.resources.patterns(pattern);
         if things.is_empty() {
-            return Err(CliError::usage("nothing is named that the entry could be about").with_hint(
-                "--topic NAME, --group NAME, --transactional-id ID, --cluster, --token ID or --user PRINCIPAL",
+            return Err(CliError::usage("no resource was specified").with_hint(
+                "use --topic NAME, --group NAME, --transactional-id ID, --cluster, --token ID or --user PRINCIPAL",
             ));
         }
         let mut needed = Vec::new();
@@ -122,8 +122,8 @@ impl Args {
             }
         }
         if wanted.is_empty() {
-            return Err(CliError::usage("the shortcut says nothing about what is named")
-                .with_hint("--producer is about topics and transactional ids, --consumer about topics and groups"));
+            return Err(CliError::usage("--producer or --consumer does not apply to the given resources")
+                .with_hint("--producer applies to topics and transactional IDs, --consumer to topics and groups"));
         }
         Ok(wanted.into_iter().collect())
     }

@@ -16,25 +16,26 @@ use logbus_ops::acls::{Acl, Entry, Operation, Pattern, PatternType, Permission, 
 use logbus_ops::rights::{self, Known, Seen};
 use logbus_wire::records::metadata::AccessControlEntryRecord;
 
-/// Say which entry allows or denies somebody something, or which is missing; exit code 5 if it is not allowed
+/// Explain why an operation is allowed or denied (exit code 5 if denied)
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
 Examples:
   logbus acls explain --principal User:alice --operation read --topic clicks
   logbus acls explain --principal User:alice --operation read --topic clicks --host 10.0.0.7 -o json
 
-The entries are the cluster's, and the decision is the one that a logbus broker makes, which is Apache Kafka's. Super users
-and what holds without entries stand in the brokers' settings, which a cluster may keep to itself: then it says so.")]
+Reads the cluster's ACLs and evaluates them as a logbus or Apache Kafka broker does. The result
+also depends on super.users and allow.everyone.if.no.acl.found. If the brokers do not report
+these configs, the output says so.")]
 pub struct Args {
-    /// Who wants to, User:name
+    /// Principal to check, as User:NAME
     #[arg(long, value_name = "PRINCIPAL", value_parser = parse_principal)]
     principal: String,
-    /// What: read, write, describe, …
+    /// Operation to check, such as read, write or describe
     #[arg(long, value_name = "OPERATION", value_parser = Operation::parse)]
     operation: Operation,
     #[command(flatten)]
     resources: Resources,
-    /// From which address; without it, from one that no entry names
+    /// Client address [default: an address that no ACL names]
     #[arg(long, value_name = "ADDRESS")]
     host: Option<IpAddr>,
     #[command(flatten)]
@@ -43,23 +44,23 @@ pub struct Args {
     output: Listing,
 }
 
-/// Why somebody may do something, or not.
+/// Reason that an operation is allowed or denied.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "kebab-case")]
 enum Because {
     /// The cluster has no authorizer.
     NoAuthorizer,
-    /// He may do everything.
+    /// The principal is a super user.
     SuperUser,
-    /// An entry says so.
+    /// An ACL allows or denies the operation.
     Entry,
-    /// There are entries about the resource, and none that allows it.
+    /// The resource has ACLs, but none allows the operation.
     NothingAllows,
-    /// There is no entry about the resource, and the settings say what holds then.
+    /// The resource has no ACLs, so `allow.everyone.if.no.acl.found` decides.
     NoEntry,
 }
 
-/// The answer.
+/// An authorization decision and its reason.
 #[derive(Debug, Serialize)]
 struct Explanation {
     principal: String,
@@ -68,11 +69,11 @@ struct Explanation {
     resource: Pattern,
     allowed: bool,
     because: Because,
-    /// The entry that decides.
+    /// ACL that decides the result.
     entry: Option<Acl>,
-    /// The entry that would allow it.
+    /// ACL that would allow the operation.
     missing: Option<Acl>,
-    /// Settings that the brokers do not tell, and that may decide otherwise.
+    /// Configs that could change the result, but that the brokers do not report.
     hidden_settings: Vec<&'static str>,
 }
 
@@ -84,9 +85,8 @@ impl Args {
     fn report(self) -> Result<Exit, CliError> {
         let resource = self.resource()?;
         if self.operation == Operation::All {
-            return Err(
-                CliError::usage("all is no single operation").with_hint("ask for one of them, as --operation read")
-            );
+            return Err(CliError::usage("cannot explain all operations at once")
+                .with_hint("specify one operation, such as --operation read"));
         }
         resource.kind.check(self.operation).map_err(CliError::usage)?;
         self.output.validate(&(), |_, _| table(&[]))?;
@@ -101,35 +101,35 @@ impl Args {
         if told.allowed {
             return Ok(Exit::Done);
         }
-        let error = format!("{} may not {} {resource}", self.principal, self.operation.typed());
+        let error = format!("{} is not authorized to {} {resource}", self.principal, self.operation.typed());
         Err(CliError::failed(error).with_exit(Exit::ConditionFails).with_hint(self.hint(&told)))
     }
 
     fn resource(&self) -> Result<Pattern, CliError> {
         match &self.resources.patterns(PatternType::Literal)[..] {
             [one] => Ok(one.clone()),
-            _ => Err(CliError::usage("one resource is explained at a time").with_hint(
-                "--topic NAME, --group NAME, --transactional-id ID, --cluster, --token ID or --user PRINCIPAL",
+            _ => Err(CliError::usage("exactly one resource must be specified").with_hint(
+                "use --topic NAME, --group NAME, --transactional-id ID, --cluster, --token ID or --user PRINCIPAL",
             )),
         }
     }
 
-    /// The decision of a broker, from what can be seen of one.
+    /// Reproduces a broker's decision from the ACLs and configs that the cluster reports.
     fn explain(&self, resource: &Pattern, known: &Known) -> Result<Explanation, CliError> {
         let (kind, name) = self.principal.split_once(':').unwrap_or(("User", &self.principal));
         let principal = Principal { kind: kind.to_owned(), name: name.to_owned() };
         let [super_users, is_open] = &known.settings[..] else {
-            return Err(CliError::failed("the broker did not answer for its settings").with_hint("try another broker"));
+            return Err(CliError::failed("the broker did not return its configuration").with_hint("try another broker"));
         };
         let value = |setting: &Seen| match setting {
             Seen::Value(value) => Some(value.clone()),
             Seen::Unset | Seen::Hidden => None,
         };
         let policy = AccessPolicy::parse(value(super_users).as_deref(), value(is_open).as_deref())
-            .map_err(|e| CliError::failed(e).with_hint("correct the setting of the brokers"))?;
+            .map_err(|e| CliError::failed(e).with_hint("correct this setting in the broker configuration"))?;
         let records: Vec<AccessControlEntryRecord> = known.entries.iter().flatten().map(record).collect();
         let rules = AccessRules::new(&records);
-        // One that only entries for all hosts are about.
+        // The default address matches only ACLs that apply to all hosts.
         let host = self.host.unwrap_or(IpAddr::from([0, 0, 0, 0]));
         let verdict = rules.judge(rules.whose(&principal, host), self.operation, resource.kind, &resource.name);
         let (allowed, because, entry) = match verdict {
@@ -168,28 +168,26 @@ impl Args {
     fn text(&self, told: &Explanation) -> String {
         let reason = match (&told.entry, told.because) {
             (Some(entry), _) => line(entry),
-            (None, Because::NoAuthorizer) => {
-                "the cluster has no authorizer, and everybody may do everything".to_owned()
-            }
-            (None, Because::SuperUser) => format!("{SUPER_USERS} names {}", self.principal),
+            (None, Because::NoAuthorizer) => "the cluster has no authorizer, so all operations are allowed".to_owned(),
+            (None, Because::SuperUser) => format!("{SUPER_USERS} includes {}", self.principal),
             (None, Because::NoEntry) if told.allowed => {
-                format!("no entry is about it, and {OPEN_WITHOUT_ENTRIES} is true")
+                format!("the resource has no ACLs, and {OPEN_WITHOUT_ENTRIES} is true")
             }
-            (None, Because::NoEntry) => "no entry is about it".to_owned(),
-            (None, _) => "no entry allows it".to_owned(),
+            (None, Because::NoEntry) => "the resource has no ACLs".to_owned(),
+            (None, _) => "no ACL allows the operation".to_owned(),
         };
         let mut text = format!("{}: {reason}\n", yes_or_no(told));
         for setting in &told.hidden_settings {
             let otherwise = match *setting {
-                SUPER_USERS => format!("if it names {}, everything is allowed", self.principal),
-                _ => "if it is true, this is allowed".to_owned(),
+                SUPER_USERS => format!("if it includes {}, all operations are allowed", self.principal),
+                _ => "if it is true, the operation is allowed".to_owned(),
             };
-            text += &format!("The brokers do not tell {setting}: {otherwise}.\n");
+            text += &format!("The brokers do not report {setting}: {otherwise}.\n");
         }
         text
     }
 
-    /// The command that would allow it.
+    /// Suggests the command that would allow the operation.
     fn hint(&self, told: &Explanation) -> String {
         match &told.entry {
             Some(entry) => {
@@ -198,7 +196,7 @@ impl Args {
                     .option("--host", &entry.entry.host)
                     .option("--operation", entry.entry.operation.typed())
                     .flag("--denying --yes");
-                format!("`{remove}` takes the entry away")
+                format!("`{remove}` removes the ACL")
             }
             None => {
                 let mut add =
@@ -206,7 +204,7 @@ impl Args {
                 if let Some(host) = self.host {
                     add = add.option("--host", address_text(host));
                 }
-                format!("`{}` allows it", add.option("--operation", self.operation.typed()))
+                format!("`{}` allows the operation", add.option("--operation", self.operation.typed()))
             }
         }
     }
@@ -216,7 +214,7 @@ const fn yes_or_no(told: &Explanation) -> &'static str {
     if told.allowed { "allowed" } else { "not allowed" }
 }
 
-/// Adds the options that name a resource.
+/// Adds the flags that select a resource.
 fn with_resource(command: SuggestedCommand, pattern: &Pattern) -> SuggestedCommand {
     let option = match pattern.kind {
         ResourceType::Cluster => return command.flag("--cluster"),
@@ -292,7 +290,7 @@ mod tests {
     const READ: &str = "--principal User:alice --operation read --topic orders";
 
     #[test]
-    fn the_entry_that_decides_is_named_or_the_command_that_adds_the_missing_one() {
+    fn reports_the_deciding_acl_or_suggests_the_missing_one() {
         let unset = || [Seen::Unset, Seen::Unset];
         let (told, _) = explained(READ, Some(&[("User:alice", Permission::Allow)]), unset());
         assert!(told.allowed && told.because == Because::Entry && told.entry.is_some());
@@ -301,12 +299,12 @@ mod tests {
         assert!(hint.contains("acls remove --topic orders --principal 'User:*'"), "{hint}");
         let (told, hint) = explained(READ, Some(&[("User:bob", Permission::Allow)]), unset());
         assert_eq!((told.allowed, told.because), (false, Because::NothingAllows));
-        assert_eq!(hint, "`logbus acls add --topic orders --allow User:alice --operation read` allows it");
+        assert_eq!(hint, "`logbus acls add --topic orders --allow User:alice --operation read` allows the operation");
         assert!(explained(READ, None, unset()).0.allowed);
     }
 
     #[test]
-    fn settings_decide_where_they_are_told_and_are_named_where_not() {
+    fn applies_visible_configs_and_lists_hidden_ones() {
         let told = |settings| explained(READ, Some(&[]), settings).0;
         let admin = Seen::Value("User:admin;User:alice".to_owned());
         assert_eq!(told([admin, Seen::Unset]).because, Because::SuperUser);

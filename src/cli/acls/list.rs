@@ -7,15 +7,15 @@ use crate::output::Listing;
 use logbus_model::SortRows as _;
 use logbus_ops::acls::{self, Acl, Filter, PatternType};
 
-/// List who may do what
+/// List ACLs
 #[derive(Debug, clap::Args)]
 pub struct Args {
     #[command(flatten)]
     resources: Resources,
-    /// Only what is said of these principals, User:name
+    /// Only show ACLs for this principal, as User:NAME (repeatable)
     #[arg(long = "principal", value_name = "PRINCIPAL", value_parser = parse_principal)]
     principals: Vec<String>,
-    /// Whatever applies to the names: entries of their very name, of a beginning of it, and of '*'
+    /// Show every ACL that applies to the resources: literal, prefixed and wildcard
     #[arg(long)]
     applying: bool,
     #[command(flatten)]

@@ -7,30 +7,30 @@ use crate::output::{Output, say};
 use logbus_model::SortRows as _;
 use logbus_ops::acls::{self, Acl, Filter, Operation, PatternType, Permission};
 
-/// Remove entries; shows them, needs --yes to change anything
+/// Remove ACLs (dry run without --yes)
 #[derive(Debug, clap::Args)]
 pub struct Args {
     #[command(flatten)]
     resources: Resources,
-    /// Entries of names that are beginnings of names
+    /// Match prefixed ACLs instead of literal ones
     #[arg(long)]
     prefixed: bool,
-    /// Only what is said of this principal, User:name
+    /// Only remove ACLs for this principal, as User:NAME
     #[arg(long, value_name = "PRINCIPAL", value_parser = parse_principal)]
     principal: Option<String>,
-    /// Only what is said of this address
+    /// Only remove ACLs for this client address
     #[arg(long, value_name = "ADDRESS")]
     host: Option<String>,
-    /// Only this operation
+    /// Only remove ACLs for this operation
     #[arg(long, value_name = "OPERATION", value_parser = Operation::parse)]
     operation: Option<Operation>,
-    /// Only what denies
+    /// Only remove ACLs that deny
     #[arg(long)]
     denying: bool,
-    /// Remove; without it, show what would be removed
+    /// Apply the change; without this flag, only show it
     #[arg(short, long, alias = "execute")]
     yes: bool,
-    /// Show what would be removed, as without --yes
+    /// Only show the change (the default)
     #[arg(long, conflicts_with = "yes")]
     dry_run: bool,
     #[command(flatten)]
@@ -68,7 +68,7 @@ impl Args {
             let verb = if self.yes { "removed" } else { "would remove" };
             found.iter().try_for_each(|acl| say(&format!("{verb} {}\n", line(acl))))?;
             match (found.is_empty(), self.yes) {
-                (true, _) => say("No entry is like that; nothing was changed.\n")?,
+                (true, _) => say("No ACLs match; nothing was changed.\n")?,
                 (_, false) => say("Nothing was changed: add --yes to remove.\n")?,
                 _ => {}
             }
@@ -88,8 +88,10 @@ impl Args {
         let mut filters: Vec<Filter> = self.resources.patterns(pattern).iter().map(Filter::about).collect();
         if filters.is_empty() {
             if self.principal.is_none() {
-                return Err(CliError::usage("neither a resource nor a principal says which entries are meant")
-                    .with_hint("--principal PRINCIPAL for all of somebody, --topic NAME for all about a topic"));
+                return Err(CliError::usage("no resource or principal was specified").with_hint(
+                    "use --principal PRINCIPAL for all ACLs of a principal, or --topic NAME for all ACLs of a \
+                         topic",
+                ));
             }
             filters.push(Filter::default());
         }

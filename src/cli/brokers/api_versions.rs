@@ -9,10 +9,10 @@ use crate::table::Table;
 use logbus_ops::brokers;
 use logbus_wire::api::ApiKey;
 
-/// Show the requests and versions that brokers speak
+/// Show the API versions that brokers support
 #[derive(Debug, clap::Args)]
 pub struct Args {
-    /// One broker; all without it
+    /// Broker ID [default: all brokers]
     #[arg(value_name = "ID")]
     broker: Option<i32>,
     #[command(flatten)]
@@ -42,9 +42,7 @@ impl Args {
         let (cluster, side) = self.connect.cluster_or(&self.controllers)?;
         let all = block_on(brokers::api_versions(&cluster, side, self.broker))??;
         if all.is_empty() {
-            return Err(
-                CliError::failed("no such broker").with_hint("`logbus brokers list` shows the brokers there are")
-            );
+            return Err(CliError::failed("no such broker").with_hint("`logbus brokers list` lists the brokers"));
         }
         let mut unreachable = 0;
         for broker in &all {

@@ -6,12 +6,13 @@ use crate::error::{CliError, Exit};
 use crate::output::Listing;
 use crate::table::Table;
 use logbus_model::SuggestedCommand;
+use logbus_model::plural;
 use logbus_ops::restart::{self, Reason, Verdict};
 
-/// Say whether a broker can be restarted without anybody noticing; exit code 5 if not
+/// Check whether a broker can be restarted safely (exit code 5 if not)
 #[derive(Debug, clap::Args)]
 pub struct Args {
-    /// The broker
+    /// Broker ID
     #[arg(value_name = "ID")]
     broker: i32,
     #[command(flatten)]
@@ -32,29 +33,29 @@ impl Args {
         if verdict.can_restart {
             return Ok(Exit::Done);
         }
-        let error = CliError::failed(format!("restarting broker {} would be noticed", verdict.broker));
+        let error = CliError::failed(format!("broker {} cannot be restarted safely", verdict.broker));
         let hint = verdict.reasons.first().map(hint).unwrap_or_default();
         Err(error.with_exit(Exit::ConditionFails).with_hint(hint))
     }
 }
 
-/// Where to go on from the first reason.
+/// Suggests the next step for a reason that blocks the restart.
 fn hint(reason: &Reason) -> String {
     let grow = |topic, to| SuggestedCommand::new("topics alter").arg(topic).option("--replication-factor", to);
     match reason {
-        Reason::LastInSync { .. } => "`logbus isr` shows which replicas are not in sync, and why".to_owned(),
+        Reason::LastInSync { .. } => "`logbus isr` shows which replicas are out of sync, and why".to_owned(),
         Reason::UnderMinIsr { replicas, left, .. } if left + 1 < *replicas => {
-            "`logbus isr` shows which replicas are not in sync, and why".to_owned()
+            "`logbus isr` shows which replicas are out of sync, and why".to_owned()
         }
         Reason::OnlyReplica { topic, .. } => {
-            format!("`{}` would give it another replica", grow(topic, 2))
+            format!("`{}` adds a second replica", grow(topic, 2))
         }
         Reason::UnderMinIsr { topic, replicas, .. } => {
-            format!("`{}` would give it one to spare", grow(topic, replicas + 1))
+            format!("`{}` adds a spare replica", grow(topic, replicas + 1))
         }
-        Reason::Reassignment { .. } => "`logbus partitions reassign status` shows how far it is".to_owned(),
-        Reason::Unanswered { .. } => "`logbus health` shows who is missing, and what follows".to_owned(),
-        Reason::QuorumMajority { .. } => "`logbus quorum describe` shows which voters are behind".to_owned(),
+        Reason::Reassignment { .. } => "`logbus partitions reassign status` shows the progress".to_owned(),
+        Reason::Unanswered { .. } => "`logbus health` shows which nodes are unreachable, and the impact".to_owned(),
+        Reason::QuorumMajority { .. } => "`logbus quorum describe` shows which voters are lagging".to_owned(),
     }
 }
 
@@ -74,10 +75,11 @@ fn table(verdict: &Verdict) -> Table {
 
 fn text(verdict: &Verdict) -> String {
     let Verdict { broker, replicas, leads, reasons, untold, .. } = verdict;
+    let (replicas, leads) = (plural(*replicas, "replica"), plural(*leads, "leader"));
     let head = if verdict.can_restart {
-        format!("yes: broker {broker} can be restarted   {replicas} replicas, {leads} leaders move meanwhile\n")
+        format!("yes: broker {broker} can be restarted   {replicas}, {leads} will move\n")
     } else {
-        format!("no: broker {broker} is needed\n")
+        format!("no: broker {broker} cannot be restarted safely\n")
     };
     let lines = reasons.iter().map(sentence).chain(untold.iter().cloned());
     head + &lines.map(|line| format!("  {line}\n")).collect::<String>()
@@ -86,22 +88,23 @@ fn text(verdict: &Verdict) -> String {
 fn sentence(reason: &Reason) -> String {
     match reason {
         Reason::OnlyReplica { topic, partition } => {
-            format!("{topic}-{partition}: it is the only replica, so the partition is unavailable meanwhile")
+            format!("{topic}-{partition}: this is the only replica, so the partition would be offline")
         }
         Reason::LastInSync { topic, partition, out } => {
-            format!("{topic}-{partition}: it is the last in sync; {} out of sync", display::ids(out))
+            format!("{topic}-{partition}: this is the last in-sync replica; out of sync: {}", display::ids(out))
         }
         Reason::UnderMinIsr { topic, partition, left, min_isr, .. } => {
             format!(
-                "{topic}-{partition}: {left} in sync without it, below min.insync.replicas={min_isr}: acks=all is refused"
+                "{topic}-{partition}: the ISR would shrink to {left}, below min.insync.replicas={min_isr}, so \
+                 acks=all writes would fail"
             )
         }
         Reason::Reassignment { topic, partition } => {
-            format!("{topic}-{partition}: a reassignment that it takes part in is under way")
+            format!("{topic}-{partition}: a reassignment that involves this broker is in progress")
         }
         Reason::Unanswered { who } => who.clone(),
         Reason::QuorumMajority { left, needed } => {
-            format!("metadata quorum: {left} of the other voters are alive, and {needed} are needed")
+            format!("metadata quorum: a majority needs {needed}, but only {left} of the other voters would be alive")
         }
     }
 }
@@ -111,12 +114,15 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_hint_goes_with_the_reason() {
+    fn hint_matches_the_reason() {
         let topic = "t".to_owned();
         let under =
             |replicas| Reason::UnderMinIsr { topic: topic.clone(), partition: 0, left: 1, min_isr: 2, replicas };
-        assert!(hint(&under(2)).starts_with("`logbus topics alter t --replication-factor 3`"), "all are in sync");
-        assert!(hint(&under(3)).starts_with("`logbus isr`"), "one is not");
+        assert!(
+            hint(&under(2)).starts_with("`logbus topics alter t --replication-factor 3`"),
+            "all replicas are in sync"
+        );
+        assert!(hint(&under(3)).starts_with("`logbus isr`"), "one replica is out of sync");
         let only = Reason::OnlyReplica { topic, partition: 0 };
         assert!(hint(&only).starts_with("`logbus topics alter t --replication-factor 2`"));
     }

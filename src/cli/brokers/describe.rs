@@ -13,10 +13,10 @@ use logbus_ops::brokers::{self, BrokerSummary};
 use logbus_ops::isr::{self, OutOfSync};
 use logbus_ops::log_dirs::{self, LogDirDescription};
 
-/// Show one broker: where it is, what it holds, what is wrong with it
+/// Show a broker's address, log directories and out-of-sync replicas
 #[derive(Debug, clap::Args)]
 pub struct Args {
-    /// The broker
+    /// Broker ID
     #[arg(value_name = "ID")]
     broker: i32,
     #[command(flatten)]
@@ -57,10 +57,10 @@ async fn describe(cluster: &Cluster, id: i32) -> Result<Described, CliError> {
     let all = brokers::list(cluster).await?;
     let known: Vec<String> = all.brokers.iter().map(|broker| broker.id.to_string()).collect();
     let mut broker = all.brokers.into_iter().find(|broker| broker.id == id).ok_or_else(|| {
-        CliError::failed(format!("broker {id} is not registered: the brokers are {}", known.join(", ")))
-            .with_hint("`logbus isr` shows what a broker that is gone leaves behind")
+        CliError::failed(format!("broker {id} is not registered (registered brokers: {})", known.join(", ")))
+            .with_hint("`logbus isr` shows replicas that are still assigned to a removed broker")
     })?;
-    // The directories come in full below.
+    // The log directories are reported in full in a separate field.
     broker.log_dirs.clear();
     let directories = if broker.fenced { None } else { log_dirs::describe(cluster, &[id]).await.remove(&id) };
     let mut out = isr::out_of_sync(cluster, None).await?;
@@ -87,9 +87,9 @@ fn directories(described: &Described, style: Style) -> Table {
 fn text(described: &Described) -> String {
     let b = &described.broker;
     let rack = b.rack.as_ref().map(|rack| format!("   rack {rack}")).unwrap_or_default();
-    let state = if b.fenced { "fenced" } else { "serves" };
+    let state = if b.fenced { "fenced" } else { "active" };
     let mut text = format!(
-        "broker {}   {}:{}{rack}   {state}   leads {}   holds {}   {} out of sync\n",
+        "broker {}   {}:{}{rack}   {state}   leaders {}   replicas {}   {} out of sync\n",
         b.id, b.host, b.port, b.leaders, b.replicas, b.out_of_sync
     );
     if !described.log_dirs.is_empty() {

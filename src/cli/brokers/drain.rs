@@ -10,26 +10,28 @@ use logbus_ops::reassign::leaders::even_leaders;
 use logbus_ops::reassign::{Layout, Plan, apply, balance, gather};
 use logbus_ops::workflows::drain;
 
-/// Take every replica off a broker, so that it can be stopped for good
+/// Move all replicas off a broker
 #[derive(Debug, clap::Args)]
 pub struct DrainArgs {
-    /// The broker; it may be down already
+    /// Broker ID; the broker may already be down
     #[arg(value_name = "ID")]
     broker: i32,
     #[command(flatten)]
     common: Common,
 }
 
-/// Even out replicas and bytes over all brokers, with as little copying as can be
+/// Balance replicas and disk usage across brokers
+///
+/// The plan copies as little data as possible.
 #[derive(Debug, clap::Args)]
 pub struct RebalanceArgs {
-    /// How far a broker's bytes may be from the mean, in percent
+    /// Allowed deviation of a broker's disk usage from the mean, in percent
     #[arg(long, value_name = "PERCENT", default_value_t = 10, value_parser = clap::value_parser!(u8).range(0..=100))]
     tolerance: u8,
-    /// Balance leaders instead: reorder replicas and elect the preferred leaders. Copies no data
+    /// Balance leaders instead, by reordering replicas and electing preferred leaders (copies no data)
     #[arg(long)]
     leaders: bool,
-    /// With --leaders: balance replicas and bytes first, which copies data
+    /// With --leaders, first balance replicas and disk usage (copies data)
     #[arg(long, requires = "leaders")]
     replicas: bool,
     #[command(flatten)]
@@ -38,10 +40,10 @@ pub struct RebalanceArgs {
 
 #[derive(Debug, clap::Args)]
 struct Common {
-    /// Move; without it, show what would be moved
+    /// Apply the change; without this flag, only show it
     #[arg(short = 'y', long, visible_alias = "yes")]
     execute: bool,
-    /// Show what would be moved, as without --execute
+    /// Only show the change (the default)
     #[arg(long, conflicts_with = "execute")]
     dry_run: bool,
     #[command(flatten)]
@@ -86,7 +88,7 @@ impl RebalanceArgs {
             return Ok(Exit::Done);
         }
         let exit = common.run("rebalance", &plan)?;
-        // A new order of the same replicas takes effect at once; new replicas cannot lead before they are in sync.
+        // Reordering replicas takes effect at once, but a new replica cannot lead until it is in sync.
         if plan.replicas() > 0 && (exit != Exit::Done || !common.carrying.waits()) {
             note!("next: logbus partitions elect --all   once the reassignment has finished");
             return Ok(exit);
@@ -109,7 +111,7 @@ impl Common {
         }
         carry_out::show(plan, &self.output)?;
         if !plan.moves.is_empty() && self.output.is_table() {
-            say("Nothing was changed: add --execute to move.\n")?;
+            say("Nothing was changed: add --execute to start the reassignment.\n")?;
         }
         Ok(Exit::Done)
     }

@@ -17,10 +17,10 @@ use logbus_watch::format::plural;
 
 /// Partitions per request; a controller rejects more than 10,000.
 const BATCH: usize = 2_000;
-/// How long the brokers' metadata may lag behind the controller.
+/// Maximum time to wait for the brokers' metadata to catch up with the controller.
 const PROPAGATION: Duration = Duration::from_secs(5);
 
-/// Prints the leaders that each broker would have. Returns whether any election is needed.
+/// Prints the leader count that each broker would have. Returns whether any election is needed.
 pub(super) fn preview(layout: &Layout, plan: &Plan, output: &Output) -> Result<bool, CliError> {
     let wanted = elections_after(layout, plan);
     let summary = format!("{} would get a new leader", plural(wanted.len(), "partition", "partitions"));
@@ -28,7 +28,7 @@ pub(super) fn preview(layout: &Layout, plan: &Plan, output: &Output) -> Result<b
     Ok(!wanted.is_empty())
 }
 
-/// Elects the preferred leaders once `plan` has run, and prints the leaders that each broker then has.
+/// Elects the preferred leaders after `plan` has run, and prints each broker's leader count.
 pub(super) fn elect(connect: &Connect, layout: &Layout, plan: &Plan, output: &Output) -> Result<Exit, CliError> {
     let wanted = &elections_after(layout, plan);
     let (results, counts) = connect.run(|cluster| async move {
@@ -47,7 +47,7 @@ pub(super) fn elect(connect: &Connect, layout: &Layout, plan: &Plan, output: &Ou
     Ok(if refused.is_empty() { Exit::Done } else { Exit::Partly })
 }
 
-/// Counts the leaders in the cluster's metadata, once it shows the elections.
+/// Counts the leaders per broker, once the cluster metadata reflects the elections.
 async fn observed_counts(
     cluster: &Cluster,
     wanted: &BTreeMap<At, i32>,
@@ -96,7 +96,9 @@ fn report(
     if let (Some((fewest, id)), Some((most, _))) = (counts.iter().min(), counts.iter().max())
         && most - fewest > 1
     {
-        note!("warning: leaders stay uneven: broker {id} has too few in-sync replicas to lead more");
+        note!(
+            "warning: leaders are still unbalanced: broker {id} has too few in-sync replicas to lead more partitions"
+        );
         note!("hint: `logbus brokers rebalance --leaders --replicas` also moves replicas");
     }
     Ok(())

@@ -8,9 +8,10 @@ use crate::partial_answer::PartialAnswer;
 use crate::style::Style;
 use crate::table::Table;
 use logbus_model::address;
+use logbus_model::plural;
 use logbus_ops::brokers::{self, BrokerSummary, ClusterSummary};
 
-/// List brokers with what they lead and hold
+/// List brokers with their leader and replica counts
 #[derive(Debug, clap::Args)]
 pub struct Args {
     #[command(flatten)]
@@ -26,21 +27,21 @@ impl Args {
 
     fn report(self) -> Result<Exit, CliError> {
         let operation = |cluster| async move { brokers::list(&cluster).await };
-        let (cluster, evidence) = self.connect.run_proven("asking every broker", operation)?;
+        let (cluster, evidence) = self.connect.run_proven("querying all brokers", operation)?;
         let names = || cluster.brokers.iter().map(|b| b.id.to_string()).collect();
         self.output.show("brokers", &cluster, names, |wide, style| table(&cluster, evidence.is_led(), wide, style))?;
         Ok(PartialAnswer::of(&evidence).end(true))
     }
 }
 
-/// Without an active controller nobody knows what is in sync.
+/// Returns the STATE cell. Without an active controller the ISR is unknown, so no broker is "ok".
 fn state(broker: &BrokerSummary, is_led: bool) -> String {
     match (broker.fenced, &broker.silent, broker.out_of_sync) {
         (true, ..) => "fenced".into(),
-        (false, Some(why), _) => format!("does not answer: {why}"),
+        (false, Some(why), _) => format!("unreachable: {why}"),
         (false, None, 0) if is_led => "ok".into(),
         (false, None, 0) => "answers".into(),
-        (false, None, n) => format!("{n} replicas not in sync"),
+        (false, None, n) => format!("{} out of sync", plural(n, "replica")),
     }
 }
 

@@ -12,10 +12,10 @@ use logbus_client::Topics;
 use logbus_model::ErrorCode;
 use logbus_ops::log_dirs::{self, LogDirDescription};
 
-/// Show log directories: their disks, their replicas, and which are offline
+/// Show log directories with their disk usage and state
 #[derive(Debug, clap::Args)]
 pub struct Args {
-    /// Brokers; all without any
+    /// Broker IDs [default: all brokers]
     #[arg(value_name = "ID")]
     brokers: Vec<i32>,
     #[command(flatten)]
@@ -43,8 +43,8 @@ impl Args {
             let all: Vec<i32> = known.keys().copied().collect();
             let asked = if wanted.is_empty() { all } else { wanted };
             if let Some(strange) = asked.iter().find(|id| !known.contains_key(id)) {
-                return Err(CliError::failed(format!("cannot ask broker {strange}: it is not registered, or fenced"))
-                    .with_hint("`logbus brokers list` shows the brokers there are"));
+                return Err(CliError::failed(format!("broker {strange} is fenced or not registered"))
+                    .with_hint("`logbus brokers list` lists the brokers"));
             }
             Ok(log_dirs::describe(&cluster, &asked).await)
         })?;
@@ -57,7 +57,7 @@ impl Args {
                     failed += 1;
                     let error = CliError::from(e);
                     let told = error.has_hint();
-                    let hint = "`logbus brokers list` shows the brokers there are";
+                    let hint = "`logbus brokers list` lists the brokers";
                     if told { error.print() } else { error.with_hint(hint).print() }
                 }
             }
@@ -72,14 +72,14 @@ impl Args {
     }
 }
 
-/// Whether the directory serves, and what is on its way to it.
+/// Returns the STATE cell: the directory's error, or the number and lag of its future replicas.
 fn state(dir: &LogDirDescription) -> String {
     if dir.error != ErrorCode::None {
         return dir.error.message().to_owned();
     }
     let lags: Vec<i64> = dir.replicas.iter().filter(|r| r.is_future).map(|r| r.offset_lag).collect();
     match lags.iter().max() {
-        Some(most) => format!("ok, {} on the way, at most {most} behind", lags.len()),
+        Some(most) => format!("ok, {} moving in, max lag {most}", lags.len()),
         None => "ok".to_owned(),
     }
 }

@@ -8,27 +8,28 @@ use crate::output::{Output, say};
 use crate::partitions::carry_out::rate;
 use crate::style::Style;
 use crate::table::Table;
+use logbus_model::plural;
 use logbus_ops::reassign::throttle::{self, Limits, Silent};
 
-/// Hold replication traffic to a rate, show the rates that stand, or take them off
+/// Set, show or remove replication throttles
 ///
-/// The rate holds for every replica of every topic there is, or of the topics named, also for those that only catch up:
-/// too low a rate keeps replicas out of sync. Topics created later are not limited.
+/// The throttle applies to all replicas of all existing topics, or of the given topics. That includes followers that
+/// are catching up, so a rate that is too low keeps them out of sync. Topics created later are not throttled.
 #[derive(Debug, clap::Args)]
 pub struct Args {
-    /// Bytes a second that each broker sends, and that each takes, 50MB for instance
+    /// Maximum bytes per second that each broker sends and receives, such as 50MB
     #[arg(long, value_name = "RATE", value_parser = rate)]
     rate: Option<u64>,
-    /// Take every rate off, those of moves too
+    /// Remove all throttles, including those of reassignments
     #[arg(long, conflicts_with = "rate")]
     clear: bool,
-    /// Only this broker; may be repeated
+    /// Only this broker (repeatable)
     #[arg(long = "broker", value_name = "ID")]
     brokers: Vec<i32>,
-    /// Only this topic; may be repeated
+    /// Only this topic (repeatable)
     #[arg(long = "topic", value_name = "TOPIC")]
     topics: Vec<String>,
-    /// Ask whether it could be done, change nothing
+    /// Validate the change without applying it
     #[arg(long)]
     dry_run: bool,
     #[command(flatten)]
@@ -46,20 +47,20 @@ impl Args {
                 .connect
                 .run(|cluster| async move { throttle::hold(&cluster, &brokers, &topics, rate, dry_run).await })?;
             let ids: Vec<i32> = scope.brokers.keys().copied().collect();
-            let (ids, topics) = (display::ids(&ids), scope.whole_topics.len());
-            let verb = if dry_run { "would be" } else { "is" };
-            let sentence = format!("replication of {topics} topics {verb} held to {rate} B/s on brokers {ids}");
+            let (ids, topics) = (display::ids(&ids), plural(scope.whole_topics.len(), "topic"));
+            let verb = if dry_run { "would throttle" } else { "throttled" };
+            let sentence = format!("{verb} replication of {topics} to {rate} B/s on brokers {ids}");
             tell(&mut actions, &scope);
             actions.say(&sentence)?;
             if !dry_run && silent.is_empty() {
-                note!("next: logbus brokers throttle --clear   takes it off");
+                note!("next: logbus brokers throttle --clear   to remove the throttle");
             }
-            // Without them the rate would hold for every topic.
+            // Without these flags, the suggested command would throttle every topic.
             let words: String = self.topics.iter().map(|topic| format!(" --topic {topic}")).collect();
-            for (id, error) in untold(&silent, "is not held to the rate", &format!("--rate {rate}{words}")) {
+            for (id, error) in untold(&silent, "was not throttled", &format!("--rate {rate}{words}")) {
                 actions.refused(&id, &error);
             }
-            return actions.finish("leave out --dry-run to hold it");
+            return actions.finish("leave out --dry-run to set the throttle");
         }
         if self.clear {
             let mut actions = Actions::new(&self.output, "clear throttle", "broker", dry_run)?;
@@ -68,28 +69,28 @@ impl Args {
                 .run(|cluster| async move { throttle::release(&cluster, &brokers, &topics, dry_run).await })?;
             tell(&mut actions, &scope);
             actions.say(&released(&scope, dry_run))?;
-            for (id, error) in untold(&silent, "keeps the rate that it may have", "--clear") {
+            for (id, error) in untold(&silent, "may still be throttled", "--clear") {
                 actions.refused(&id, &error);
             }
-            return actions.finish("leave out --dry-run to take them off");
+            return actions.finish("leave out --dry-run to remove the throttles");
         }
         let (limits, silent) = self.connect.run(|cluster| async move { throttle::limits_told(&cluster).await })?;
         if limits == Limits::default() && self.output.is_table() {
-            say("No rate is set.\n")?;
+            say("No throttle is set.\n")?;
         } else {
             self.output.show("throttles", &limits, || names(&limits), |_, style| table(&limits, style))?;
         }
-        untold(&silent, "does not say whether it has a rate", "").for_each(|(_, error)| error.print());
+        untold(&silent, "did not report its throttle", "").for_each(|(_, error)| error.print());
         Ok(if silent.is_empty() { Exit::Done } else { Exit::Partly })
     }
 }
 
-/// What rates were taken off, or would be.
+/// Describes the throttles that were removed, or that would be removed in a dry run.
 pub fn released(scope: &Limits, dry_run: bool) -> String {
     let ids: Vec<i32> = scope.brokers.keys().copied().collect();
-    let topics = scope.whole_topics.len() + scope.moved_topics.len();
-    let verb = if dry_run { "would take" } else { "took" };
-    format!("{verb} the rates off {topics} topics and brokers {}", display::ids(&ids))
+    let topics = plural(scope.whole_topics.len() + scope.moved_topics.len(), "topic");
+    let verb = if dry_run { "would remove" } else { "removed" };
+    format!("{verb} throttles from {topics} and brokers {}", display::ids(&ids))
 }
 
 fn tell(actions: &mut Actions<'_>, scope: &Limits) {
@@ -97,12 +98,12 @@ fn tell(actions: &mut Actions<'_>, scope: &Limits) {
     actions.did_all("topic", scope.whole_topics.union(&scope.moved_topics).cloned());
 }
 
-/// Of each broker that did not answer, what that means, and how to go on when it is back.
+/// Returns an error for each unreachable broker, with the command to run once it is back.
 pub fn untold(silent: &Silent, state: &str, again: &str) -> impl Iterator<Item = (String, CliError)> {
     silent.iter().map(move |(id, error)| {
         let again = if again.is_empty() { String::new() } else { format!(" {again} --broker {id}") };
         let failed = CliError::failed(format!("broker {id} {state}: {error}"));
-        (id.to_string(), failed.with_hint(format!("when it is back: logbus brokers throttle{again}")))
+        (id.to_string(), failed.with_hint(format!("when the broker is back, run: logbus brokers throttle{again}")))
     })
 }
 
@@ -119,7 +120,7 @@ fn table(limits: &Limits, style: Style) -> Table {
         table.row([format!("topic {topic}"), String::new(), "all".to_owned()]);
     }
     for topic in &limits.moved_topics {
-        table.row([format!("topic {topic}"), String::new(), "those that move".to_owned()]);
+        table.row([format!("topic {topic}"), String::new(), "reassigning".to_owned()]);
     }
     table
 }

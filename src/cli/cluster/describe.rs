@@ -1,4 +1,4 @@
-//! `logbus cluster describe` and `logbus cluster id`: of any cluster, not only of one on this machine.
+//! `logbus cluster describe` and `logbus cluster id`, which work on any cluster, not only a local one.
 
 use serde::Serialize;
 
@@ -9,7 +9,7 @@ use crate::table::Table;
 use logbus_model::address;
 use logbus_ops::cluster::{Nodes, Side, nodes};
 
-/// Show the id, the controller and the brokers of any cluster
+/// Show the ID, controller and brokers of a cluster
 #[derive(Debug, clap::Args)]
 pub struct DescribeArgs {
     #[command(flatten)]
@@ -18,7 +18,7 @@ pub struct DescribeArgs {
     output: Listing,
 }
 
-/// Print the id of any cluster
+/// Print the cluster ID
 #[derive(Debug, clap::Args)]
 pub struct IdArgs {
     #[command(flatten)]

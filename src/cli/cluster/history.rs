@@ -13,32 +13,32 @@ use crate::table::Table;
 use logbus_model::TimestampMs;
 use logbus_offline::history::{Broker, Change, History, HistoryError, Partition, Subject, Wanted, read};
 
-/// Tell from a metadata log who led, with which ISR and settings, and why that changed, without a broker
+/// Show leader, ISR and config changes from a metadata log (offline)
 #[derive(Debug, clap::Args)]
 pub struct Args {
-    /// metadata.log.dir or the __cluster_metadata-0 in it, of logbus or of Apache Kafka; or one segment or snapshot
+    /// A logbus or Apache Kafka metadata.log.dir, its __cluster_metadata-0, or one segment or snapshot
     #[arg(long, value_name = "DIR")]
     metadata_dir: PathBuf,
-    /// Tell of this topic; without it, of the brokers
+    /// Show the history of this topic instead of the brokers
     #[arg(short, long, value_name = "TOPIC")]
     topic: Option<String>,
-    /// Tell of this partition of it only
+    /// Only show this partition of the topic
     #[arg(short, long, value_name = "ID", requires = "topic")]
     partition: Option<i32>,
-    /// Tell how it was at this time: 2026-11-22T14:00:00Z, @1700000000, -1h
+    /// Show the state at this time, such as 2026-11-22T14:00:00Z, @1700000000 or -1h
     #[arg(long, value_name = "TIME", allow_hyphen_values = true, conflicts_with_all = ["from", "to"])]
     at: Option<String>,
-    /// Tell of changes from this time on
+    /// Only show changes at or after this time
     #[arg(long, value_name = "TIME", allow_hyphen_values = true)]
     from: Option<String>,
-    /// Tell of changes up to this time
+    /// Only show changes up to this time
     #[arg(long, value_name = "TIME", allow_hyphen_values = true)]
     to: Option<String>,
     #[command(flatten)]
     output: Output,
 }
 
-/// A topic at some time.
+/// State of a topic at a point in time.
 #[derive(Serialize)]
 struct TopicThen {
     time_ms: i64,
@@ -76,8 +76,8 @@ impl Args {
         let (at, from_ms, to_ms) = (time(&self.at)?, time(&self.from)?, time(&self.to)?);
         let mut history = read(&self.metadata_dir).map_err(|error| {
             let hint = match error {
-                HistoryError::File { .. } => "`logbus dump-log` shows what of the file is readable",
-                _ => "--metadata-dir is the metadata.log.dir of a controller or broker, as in logbus-data",
+                HistoryError::File { .. } => "`logbus dump-log` shows the readable part of the file",
+                _ => "set --metadata-dir to the metadata.log.dir of a controller or broker, such as logbus-data",
             };
             CliError::failed(error.to_string()).with_hint(hint)
         })?;
@@ -97,8 +97,9 @@ impl Args {
         if let Some(at) = at {
             if history.begins_ms.is_none_or(|begins| at < begins) {
                 let then = display::time(at);
-                return Err(CliError::failed(format!("the metadata log does not reach back to {then}"))
-                    .with_hint(reach(&history)));
+                return Err(
+                    CliError::failed(format!("the metadata log does not go back to {then}")).with_hint(reach(&history))
+                );
             }
             history.changes.retain(|change| change.time_ms <= at);
             return match self.topic.clone() {
@@ -111,7 +112,7 @@ impl Args {
         let names = || rows.iter().map(|change| subject(&change.subject)).collect();
         self.output.show("cluster-history", &rows, names, |wide, style| changes(&rows, wide, style))?;
         if rows.is_empty() && self.output.is_table() {
-            note!("nothing changed in that time; {}", reach(&history));
+            note!("no changes in that time range; {}", reach(&history));
         }
         Ok(Exit::Done)
     }
@@ -143,7 +144,7 @@ impl Args {
         }
         if !exists && partitions.is_empty() {
             let then = display::time(at);
-            return Err(CliError::failed(format!("there was no topic {topic} at {then}")).with_hint(reach(history)));
+            return Err(CliError::failed(format!("topic {topic} did not exist at {then}")).with_hint(reach(history)));
         }
         let wanted = |partition: i32| self.partition.is_none_or(|wanted| wanted == partition);
         let rows = partitions.into_iter().filter(|(partition, _)| wanted(*partition));
@@ -159,7 +160,7 @@ impl Args {
         self.output.show("topic-at", &then, names, |_, style| partitions_table(&then.partitions, style))?;
         if self.output.is_table() && !then.configs.is_empty() {
             let settings: Vec<String> = then.configs.iter().map(|(key, value)| format!("{key}={value}")).collect();
-            note!("settings of its own then: {}", settings.join(", "));
+            note!("config overrides at that time: {}", settings.join(", "));
         }
         Ok(Exit::Done)
     }
@@ -183,22 +184,22 @@ impl Args {
     }
 }
 
-/// What the change of a topic that ends it says.
+/// Description of the change that deletes a topic.
 const DELETED: &str = "deleted";
 
-/// From when to when the log tells.
+/// Describes the time range that the log covers.
 fn reach(history: &History) -> String {
     match (history.begins_ms, history.ends_ms) {
         (Some(begins), Some(ends)) => {
-            let what = if history.begins_with_snapshot { "a snapshot of" } else { "" };
+            let what = if history.begins_with_snapshot { "a snapshot at" } else { "" };
             format!(
-                "it tells from {what}{}{} to {}",
+                "the log covers {what}{}{} to {}",
                 if what.is_empty() { "" } else { " " },
                 display::time(begins),
                 display::time(ends)
             )
         }
-        _ => "there are no records in it".to_owned(),
+        _ => "the log contains no records".to_owned(),
     }
 }
 

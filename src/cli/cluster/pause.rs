@@ -4,20 +4,20 @@ use super::{Home, sum_up};
 use crate::error::{CliError, Exit};
 use logbus_machine::local_cluster::{LocalError, Node, Signal, lock, process_of, send};
 
-/// Hold nodes (SIGSTOP), as a stall of the machine would
+/// Pause local nodes (SIGSTOP) to simulate a stalled machine
 #[derive(Debug, clap::Args)]
 pub struct PauseArgs {
-    /// Nodes to hold
+    /// Nodes to pause
     #[arg(required = true, value_name = "NODE")]
     ids: Vec<i32>,
     #[command(flatten)]
     home: Home,
 }
 
-/// Let held nodes go on (SIGCONT)
+/// Resume paused local nodes (SIGCONT)
 #[derive(Debug, clap::Args)]
 pub struct ResumeArgs {
-    /// Nodes to let go on; every held one without it
+    /// Nodes to resume [default: all paused nodes]
     #[arg(value_name = "NODE")]
     ids: Vec<i32>,
     #[command(flatten)]

@@ -12,41 +12,41 @@ use logbus_machine::local_cluster::{
     LocalError, Node, NodeState, Plan, create, format, lock, nodes, pick, process_of, spawn, wait_until_ready,
 };
 
-/// Nodes of a new cluster unless told: the fewest that outlive the loss of one.
+/// Default size of a new cluster: the smallest that survives the loss of one node.
 const NODES: u16 = 3;
-/// How long it may take until every node has heard that another is ready.
+/// Maximum time to wait until every node sees the others as ready.
 const SETTLES: Duration = Duration::from_secs(3);
 
-/// Make a cluster here, or start what is down of the one that is here
+/// Create a local cluster, or start its stopped nodes
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
 Examples:
   logbus cluster start                             three nodes in ./logbus-cluster, on free ports
   logbus cluster start --nodes 5 --base-port 9092 --dir /tmp/five
   logbus cluster start --override log.segment.bytes=1048576
-  logbus cluster start 2                           node 2 again, after `logbus cluster kill 2`
+  logbus cluster start 2                           restart node 2 after `logbus cluster kill 2`
 
-Each node is a `logbus broker` of its own with its own directory, settings, log and ports. A node whose data was
-removed by hand is formatted again, for the same cluster.")]
+Each node is a separate `logbus broker` process with its own directory, config, log and ports.
+If you delete a node's data, the node is formatted again with the same cluster ID.")]
 pub struct Args {
-    /// Nodes to start; every one without it
+    /// Nodes to start [default: all nodes]
     #[arg(value_name = "NODE")]
     ids: Vec<i32>,
     #[command(flatten)]
     home: Home,
-    /// Nodes of a new cluster [default: 3]
+    /// Number of nodes in a new cluster [default: 3]
     #[arg(short, long, value_name = "N")]
     nodes: Option<u16>,
-    /// How many nodes of a new cluster vote on the metadata [default: 3, or 1 of fewer than 3 nodes]
+    /// Number of controllers in a new cluster [default: 3, or 1 with fewer than 3 nodes]
     #[arg(long, value_name = "N")]
     controllers: Option<u16>,
-    /// Serve clients on this port and those that follow, controllers 100 above, admin daemons 200 above [default: free ports]
+    /// First client port; controller ports start 100 higher, admin ports 200 higher [default: free ports]
     #[arg(long, value_name = "PORT")]
     base_port: Option<u16>,
-    /// Set one setting of every node of a new cluster; may be repeated
+    /// Set a broker config on every node of a new cluster (repeatable)
     #[arg(long = "override", value_name = "KEY=VALUE")]
     overrides: Vec<String>,
-    /// Longest time until all nodes are ready
+    /// Maximum time to wait for all nodes to be ready
     #[arg(long, value_name = "TIME", default_value = "60s", value_parser = display::parse_duration)]
     timeout: Duration,
     #[command(flatten)]
@@ -56,7 +56,7 @@ pub struct Args {
 impl Args {
     pub(super) fn run(self) -> Result<Exit, CliError> {
         let plan = self.plan()?;
-        // Nothing is made for a request that cannot be: not even the directory for the lock.
+        // Validate first, so that an invalid command creates nothing, not even the lock directory.
         plan.iter().try_for_each(Plan::check)?;
         if !self.ids.is_empty() {
             nodes(&self.home.dir)?;
@@ -79,12 +79,13 @@ impl Args {
         self.report(&all)
     }
 
-    /// What is asked of a new cluster; `None` when nothing is.
+    /// Returns the plan for a new cluster, or `None` if no creation flag was given.
     fn plan(&self) -> Result<Option<Plan>, CliError> {
         let mut settings = Vec::new();
         for pair in &self.overrides {
-            let (key, value) =
-                pair.split_once('=').ok_or_else(|| CliError::usage(format!("--override {pair}: write KEY=VALUE")))?;
+            let (key, value) = pair
+                .split_once('=')
+                .ok_or_else(|| CliError::usage(format!("invalid --override {pair}: expected KEY=VALUE")))?;
             settings.push((key.trim().to_owned(), value.trim().to_owned()));
         }
         let is_asked = self.nodes.is_some() || self.controllers.is_some() || self.base_port.is_some();
@@ -98,7 +99,7 @@ impl Args {
 
     fn report(&self, all: &[Node]) -> Result<Exit, CliError> {
         let mut found = look(all)?;
-        // A node is ready once the controller says so; that the others have heard of it takes a moment more.
+        // A node is ready once the controller unfences it, but the other nodes learn of that slightly later.
         let until = Instant::now() + SETTLES;
         while found.iter().any(|node| node.state == NodeState::NotServing) && Instant::now() < until {
             std::thread::sleep(Duration::from_millis(50));
@@ -109,15 +110,19 @@ impl Args {
         if self.output.is_table() {
             let option = self.home.option();
             note!("\nexport LOGBUS_BOOTSTRAP_SERVER={}", servers.join(","));
-            note!("stop it with `logbus cluster stop{option}`; `logbus cluster kill 2{option}` is a crash of node 2");
+            note!(
+                "stop the cluster with `logbus cluster stop{option}`; `logbus cluster kill 2{option}` simulates a \
+                 crash of node 2"
+            );
         }
         Ok(Exit::Done)
     }
 }
 
-/// Starts those that do not run, all at once, and waits for them together: a quorum needs its majority to be ready.
+/// Starts all stopped nodes before waiting for any, because none is ready until a majority of the quorum is up.
 fn start(nodes: &[Node], timeout: Duration) -> Result<(), CliError> {
-    let binary = std::env::current_exe().map_err(|e| CliError::failed(format!("cannot find this program: {e}")))?;
+    let binary =
+        std::env::current_exe().map_err(|e| CliError::failed(format!("cannot find the logbus executable: {e}")))?;
     let mut started = Vec::new();
     for node in nodes {
         if process_of(node)?.is_none() {

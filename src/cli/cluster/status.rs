@@ -11,7 +11,7 @@ use crate::style::Style;
 use crate::table::Table;
 use logbus_machine::local_cluster::{Node, NodeState, NodeStatus, QuorumRole, status};
 
-/// Show which nodes run, where they listen and who leads
+/// Show the state, address and role of each local node
 #[derive(Debug, clap::Args)]
 pub struct Args {
     #[command(flatten)]
@@ -29,7 +29,7 @@ impl Args {
     }
 }
 
-/// How the nodes are now.
+/// Returns the current status of the nodes.
 pub(super) fn look(nodes: &[Node]) -> Result<Vec<NodeStatus>, CliError> {
     Ok(block_on(status(nodes))??)
 }
@@ -40,7 +40,7 @@ const fn state(state: NodeState) -> &'static str {
         NodeState::NotServing => "not serving",
         NodeState::Paused => "paused",
         NodeState::Down => "down",
-        NodeState::Unknown => "runs, does not answer",
+        NodeState::Unknown => "running, unreachable",
     }
 }
 

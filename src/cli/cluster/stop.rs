@@ -7,23 +7,23 @@ use crate::display;
 use crate::error::{CliError, Exit};
 use logbus_machine::local_cluster::{LocalError, Node, Process, Signal, lock, process_of, send, wait_for_end};
 
-/// A killed process is gone as soon as the kernel comes to it.
+/// Maximum wait after SIGKILL. The process exits as soon as the kernel schedules it.
 const KILL_PATIENCE: Duration = Duration::from_secs(10);
 
-/// Stop nodes by a controlled shutdown
+/// Stop local nodes with a controlled shutdown
 #[derive(Debug, clap::Args)]
 pub struct StopArgs {
-    /// Nodes to stop; every one without it
+    /// Nodes to stop [default: all nodes]
     #[arg(value_name = "NODE")]
     ids: Vec<i32>,
     #[command(flatten)]
     home: Home,
-    /// Longest time until they have stopped
+    /// Maximum time to wait for the nodes to stop
     #[arg(long, value_name = "TIME", default_value = "60s", value_parser = display::parse_duration)]
     timeout: Duration,
 }
 
-/// Kill nodes (SIGKILL), as a crash would
+/// Kill local nodes (SIGKILL) to simulate a crash
 #[derive(Debug, clap::Args)]
 pub struct KillArgs {
     /// Nodes to kill
@@ -37,7 +37,7 @@ impl StopArgs {
     pub(super) fn run(self) -> Result<Exit, CliError> {
         let nodes = self.home.nodes(&self.ids)?;
         let _lock = lock(&self.home.dir)?;
-        // A paused process takes SIGTERM once it goes on.
+        // A paused process only handles SIGTERM after SIGCONT.
         end(&nodes, &[Signal::TERM, Signal::CONT], "stopped", self.timeout)
     }
 }
@@ -52,7 +52,7 @@ impl KillArgs {
 
 fn end(nodes: &[Node], signals: &[Signal], done: &str, given: Duration) -> Result<Exit, CliError> {
     let until = Instant::now() + given;
-    // All are told before any is waited for: the time is for all of them.
+    // Signal all nodes before waiting for any, because they share one timeout.
     let signal = |node: &Node| -> Result<Option<Process>, LocalError> {
         let process = process_of(node)?;
         if let Some(process) = &process {
@@ -62,7 +62,7 @@ fn end(nodes: &[Node], signals: &[Signal], done: &str, given: Duration) -> Resul
     };
     let told: Vec<_> = nodes.iter().map(|node| (node, signal(node))).collect();
     let results = told.into_iter().map(|(node, told)| match told {
-        Ok(None) => (format!("node {} is down already", node.id), Ok(())),
+        Ok(None) => (format!("node {} is already down", node.id), Ok(())),
         Ok(Some(process)) => (format!("{done} node {}", node.id), wait_for_end(node, &process, until, given)),
         Err(e) => (String::new(), Err(e)),
     });

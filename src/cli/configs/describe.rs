@@ -10,12 +10,12 @@ use logbus_model::{ErrorCode, SortRows as _};
 use logbus_ops::OpsError;
 use logbus_ops::configs::{self, ConfigEntry, Source};
 
-/// Show settings and where their values come from
+/// Show configs and the source of each value
 #[derive(Debug, clap::Args)]
 pub struct Args {
     #[command(flatten)]
     subject: Subject,
-    /// Show defaults too
+    /// Include default values
     #[arg(short, long)]
     all: bool,
     #[command(flatten)]
@@ -33,7 +33,7 @@ impl Args {
         let resource = self.subject.resource();
         let mut entries = self.connect.run(|cluster| async move {
             let described = configs::describe(&cluster, std::slice::from_ref(&resource), true).await?;
-            let subject = format!("cannot read the settings of {resource}");
+            let subject = format!("cannot describe the configs of {resource}");
             match described.into_iter().next() {
                 Some(one) => one.result.map_err(|refusal| refusal.about(subject)),
                 None => Err(OpsError::from(ClientError::refused(subject, ErrorCode::ResourceNotFound, None))),
@@ -45,7 +45,7 @@ impl Args {
         entries.sort_rows_by(|a, b| a.name.cmp(&b.name));
         let names = || entries.iter().map(|e| e.name.clone()).collect();
         if entries.is_empty() && self.output.is_table() {
-            note!("nothing is set there; --all shows the defaults");
+            note!("no configs are set; --all shows the defaults");
             return Ok(Exit::Done);
         }
         self.output.show("configs", &entries, names, |wide, _| table(&entries, wide))?;

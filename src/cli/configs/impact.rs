@@ -1,4 +1,4 @@
-//! Shows what config changes do, for `configs`, `topics`, `plan` and `apply`.
+//! Shows the effects of config changes, for `configs`, `topics`, `plan` and `apply`.
 
 use crate::error::CliError;
 use crate::output::{Output, say};
@@ -7,7 +7,7 @@ use logbus_model::SortRows as _;
 use logbus_ops::configs::impact::{Cause, Effective, Impact, MinIsrExcess, RecordsAtRisk, ValueChange};
 use logbus_ops::configs::{ResourceType, Source};
 
-/// Topics listed in one warning; a broker default may reach thousands.
+/// Maximum number of topics listed in one warning. A broker default may affect thousands.
 const MAX_LISTED: usize = 20;
 
 /// Formats a change as `retention.ms: 604800000 (7d, default) -> 1000 (1s)`.
@@ -32,7 +32,7 @@ fn value_text(change: &ValueChange, value: &Effective) -> String {
     if notes.is_empty() { text.to_owned() } else { format!("{text} ({})", notes.join(", ")) }
 }
 
-/// Names the level that a value comes from, unless it is set on the resource itself.
+/// Returns the level that a value is inherited from, or `None` if it is set on the resource itself.
 pub fn inherited_from(change: &ValueChange, value: &Effective) -> Option<&'static str> {
     let is_broker = change.resource.kind == ResourceType::Broker;
     match value.source {
@@ -80,7 +80,7 @@ fn removal_warning(impact: &Impact) -> Option<String> {
         .then(|| format!("warning: this change {verb} records permanently:{}", listed(lines.collect())))
 }
 
-/// Prints the warnings of an impact. In a preview for a user, the records at risk are part of the result on stdout.
+/// Prints the warnings of an impact. In a table preview, the records at risk are part of the result and go to stdout.
 pub fn warn(impact: &Impact, output: &Output, is_preview: bool) -> Result<(), CliError> {
     match removal_warning(impact) {
         Some(text) if is_preview && output.is_table() && !output.is_arranged() => say(&format!("{text}\n"))?,
@@ -103,12 +103,12 @@ pub fn warn_min_isr(excesses: &[MinIsrExcess]) {
     note!(
         "warning: min.insync.replicas exceeds the replication factor:{}\n  \
          Writes with acks=all fail while any replica is out of the ISR.\n  \
-         Older Kafka versions reject them always.",
+         Older Kafka versions always reject them.",
         listed(excesses.iter().map(line).collect())
     );
 }
 
-/// Whether to ask before making the changes.
+/// Returns whether to prompt before making the changes.
 pub fn needs_confirmation(impact: &Impact, yes: bool) -> bool {
     impact.may_remove_records() && !yes && confirm::is_interactive()
 }

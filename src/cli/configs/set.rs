@@ -11,12 +11,12 @@ use crate::output::Output;
 use logbus_ops::configs::impact::preview;
 use logbus_ops::configs::{self, Change};
 
-/// Change settings
+/// Set configs
 #[derive(Debug, clap::Args)]
 pub struct SetArgs {
     #[command(flatten)]
     subject: Subject,
-    /// New values; NAME+=VALUE adds to a list, NAME-=VALUE takes out of it
+    /// Configs to set; NAME+=VALUE appends to a list, NAME-=VALUE removes from it
     #[arg(required = true, value_name = "NAME=VALUE", value_parser = super::parse_pair)]
     pairs: Vec<(String, String)>,
     #[command(flatten)]
@@ -27,12 +27,12 @@ pub struct SetArgs {
     output: Output,
 }
 
-/// Let settings fall back to the next place
+/// Remove config overrides, restoring the inherited values
 #[derive(Debug, clap::Args)]
 pub struct UnsetArgs {
     #[command(flatten)]
     subject: Subject,
-    /// Names of settings
+    /// Configs to remove
     #[arg(required = true, value_name = "NAME")]
     names: Vec<String>,
     #[command(flatten)]
@@ -45,10 +45,10 @@ pub struct UnsetArgs {
 
 #[derive(Clone, Copy, Debug, clap::Args)]
 pub struct Mode {
-    /// Validate the change and show old values and records at risk; change nothing
+    /// Validate the change and show the old values and records at risk, without applying it
     #[arg(long)]
     pub dry_run: bool,
-    /// Do not ask before a change that deletes records; only a terminal is asked
+    /// Skip the prompt before a change that deletes records (only shown on a terminal)
     #[arg(short, long, alias = "execute", conflicts_with = "dry_run")]
     pub yes: bool,
 }
@@ -77,7 +77,7 @@ pub fn apply_pairs(
     apply(connect, output, subject, pairs.into_iter().map(change).collect(), mode)
 }
 
-/// The sign before `=` says what to do with a list.
+/// Parses the operation: `+=` appends to a list, `-=` subtracts from it, and `=` sets the value.
 fn change((name, value): (String, String)) -> (String, Change) {
     match (name.strip_suffix('+'), name.strip_suffix('-')) {
         (Some(name), _) => (name.to_owned(), Change::Append(value)),
@@ -99,7 +99,7 @@ fn apply(
     let alter = |validate_only| {
         let result =
             connect.run(|cluster| async move { configs::alter(&cluster, resource, changes, validate_only).await });
-        let hint = format!("`{}` shows names and values", subject.describe_command());
+        let hint = format!("`{}` lists the configs and their values", subject.describe_command());
         result.map_err(|e| if e.has_hint() { e } else { e.with_hint(hint) })
     };
     let effects =
@@ -126,5 +126,5 @@ fn apply(
         values.iter().try_for_each(|line| actions.say(line))?;
         impact::warn(&effects, output, dry_run)?;
     }
-    actions.finish("leave out --dry-run to change")
+    actions.finish("leave out --dry-run to apply the change")
 }

@@ -10,13 +10,13 @@ use logbus_client::At;
 use logbus_model::{SuggestedCommand, TimestampMs};
 use logbus_ops::transactions::{self, Answer, Described, HeldBack};
 
-/// Show which transaction holds readers of committed records back, and what ends it
+/// Show the open transactions that block read_committed consumers
 ///
-/// Readers with isolation.level=read_committed see up to the last stable offset (LSO): where the oldest open transaction of
-/// the partition begins.
+/// Consumers with isolation.level=read_committed read only up to the last stable offset (LSO), which is the first
+/// offset of the partition's oldest open transaction.
 #[derive(Debug, clap::Args)]
 pub struct Args {
-    /// Topics, or partitions as TOPIC:PARTITION; none for all
+    /// Topics, or partitions as TOPIC:PARTITION [default: all topics]
     #[arg(value_name = "TOPIC[:P]")]
     targets: Vec<String>,
     #[command(flatten)]
@@ -44,7 +44,7 @@ impl Args {
         if held_back.is_empty() && self.output.is_table() {
             if untold.is_empty() && looked_at > 0 {
                 let partitions = if looked_at == 1 { "partition" } else { "partitions" };
-                note!("no transaction holds readers of committed records back in {looked_at} {partitions}");
+                note!("no open transaction blocks read_committed consumers ({looked_at} {partitions} checked)");
             }
         } else {
             let names = || held_back.iter().map(|h| format!("{}:{}", h.topic, h.partition)).collect();
@@ -57,8 +57,8 @@ impl Args {
             CliError::from(refusal.clone().about(format!("{topic}-{partition}"))).print();
         }
         if looked_at == 0 {
-            let error = CliError::failed(format!("there is no partition {}", self.targets.join(", ")));
-            return Err(error.with_hint("`logbus topics describe TOPIC` shows the partitions there are"));
+            let error = CliError::failed(format!("partition {} does not exist", self.targets.join(", ")));
+            return Err(error.with_hint("`logbus topics describe TOPIC` lists the partitions"));
         }
         Ok(match untold.len() {
             0 => Exit::Done,
@@ -93,10 +93,10 @@ fn table(held_back: &[HeldBack], now: i64, style: Style) -> Table {
     table
 }
 
-/// When it ends by itself.
+/// Returns the ENDS cell: when the transaction ends without intervention.
 fn ends(held: &HeldBack, now: i64, style: Style) -> String {
     match (&held.transaction, &held.producer) {
-        (Some(t), _) if t.state != "Ongoing" => "when its coordinator can".to_owned(),
+        (Some(t), _) if t.state != "Ongoing" => "pending on coordinator".to_owned(),
         (Some(t), _) => {
             let left = t.started_ms.map(|started| started + i64::from(t.timeout_ms) - now);
             display::or_empty(left, |left| match left {
@@ -109,7 +109,7 @@ fn ends(held: &HeldBack, now: i64, style: Style) -> String {
     }
 }
 
-/// Returns what to do next. Only a hanging transaction is aborted: any other one may still be committed.
+/// Returns the next steps. Suggests an abort only for a hanging transaction, because any other may still commit.
 fn advice(held_back: &[HeldBack], now: i64) -> Vec<String> {
     let is_running = |t: &Described| {
         t.state == "Ongoing" && t.started_ms.is_none_or(|started| now - started <= i64::from(t.timeout_ms))
@@ -117,7 +117,7 @@ fn advice(held_back: &[HeldBack], now: i64) -> Vec<String> {
     let mut lines = Vec::new();
     if held_back.iter().filter_map(|held| held.transaction.as_ref()).any(is_running) {
         lines.push("Ongoing transactions are normal: each ends when its producer commits or".to_owned());
-        lines.push("its timeout expires. Ending one by hand discards its records.".to_owned());
+        lines.push("its timeout expires. Aborting one manually discards its records.".to_owned());
     }
     for HeldBack { topic, partition, producer, transaction, .. } in held_back {
         let command = match (transaction, producer.as_ref().and_then(|producer| producer.transaction_start)) {

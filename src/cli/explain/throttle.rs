@@ -12,16 +12,17 @@ use logbus_model::SuggestedCommand;
 use logbus_ops::quotas::{EntityType, Part};
 use logbus_ops::throttle::{self, Decided, Kind, Limit, NOBODY, Shared};
 
-/// Show which quotas hold for a client, what stands behind them, and whether they slow it down now
+/// Show which quotas apply to a client and whether it is throttled
 ///
-/// Each broker allows a client what its quota says, and makes it wait for what was more. Of several quotas the one for the
-/// user and the client id counts, then those for the user, then those for the client id; a default counts after a name.
+/// Each broker enforces quotas separately, and delays a client that exceeds them. A quota for both the user and the
+/// client ID takes precedence, then one for the user, then one for the client ID. At each level, a named entity takes
+/// precedence over the default.
 #[derive(Debug, clap::Args)]
 pub struct Args {
-    /// The client.id
+    /// The client's client.id
     #[arg(value_name = "CLIENT")]
     client: String,
-    /// Who the client logs in as
+    /// User that the client authenticates as
     #[arg(long, value_name = "NAME", default_value = NOBODY)]
     user: String,
     #[command(flatten)]
@@ -30,7 +31,7 @@ pub struct Args {
     output: Listing,
 }
 
-/// The answer as a document.
+/// JSON output of the command.
 #[derive(Debug, Serialize)]
 struct Explanation<'a> {
     client_id: &'a str,
@@ -44,7 +45,7 @@ impl Args {
     }
 
     fn report(self) -> Result<Exit, CliError> {
-        // `User:alice` is how entries of access control lists have it.
+        // Accept `User:alice`, the form that ACLs use.
         let user = self.user.strip_prefix("User:").unwrap_or(&self.user).to_owned();
         let client = self.client.clone();
         let found = self.connect.run({
@@ -57,14 +58,14 @@ impl Args {
         self.output.show("throttle", &told, names, |_, style| table(&found, style))?;
         if self.output.is_table() {
             if limited.is_empty() {
-                note!("no quota limits client {client} of user {user}");
+                note!("no quota applies to client {client} of user {user}");
             }
             for decided in limited {
                 note!("next: {}", change(decided));
             }
             note!(
-                "what else can slow it: quotas of its address (`logbus quotas list`), max.connection.creation.rate of the \
-                 brokers, and for replicas `logbus brokers throttle`"
+                "other possible causes: IP quotas (`logbus quotas list`), the brokers' max.connection.creation.rate, \
+                 and replication throttles (`logbus brokers throttle`)"
             );
         }
         Ok(Exit::Done)
@@ -102,23 +103,23 @@ fn amount(kind: Kind, limit: &Limit, style: Style) -> String {
 
 const fn shared(by: Shared) -> &'static str {
     match by {
-        Shared::UserAndClient => "its own connections",
+        Shared::UserAndClient => "this user and client ID",
         Shared::User => "all clients of the user",
-        Shared::Client => "all with this client id",
+        Shared::Client => "all with this client ID",
     }
 }
 
-/// The longest wait that a broker asks for now.
+/// Returns the NOW cell: the longest throttle time that any broker currently reports.
 fn now(decided: &Decided, style: Style) -> String {
-    let Some(waits) = &decided.throttled_ms else { return "not known".to_owned() };
+    let Some(waits) = &decided.throttled_ms else { return "unknown".to_owned() };
     match waits.iter().max_by_key(|(_, ms)| **ms) {
-        None => "not known".to_owned(),
+        None => "unknown".to_owned(),
         Some((_, ..=0)) => "not throttled".to_owned(),
-        Some((broker, ms)) => format!("waits {} at broker {broker}", style.millis(i64::from(*ms))),
+        Some((broker, ms)) => format!("throttled {} by broker {broker}", style.millis(i64::from(*ms))),
     }
 }
 
-/// `user alice, client (default)`.
+/// Formats an entity as `user alice, client (default)`.
 fn shown(entity: &[Part]) -> String {
     let part = |part: &Part| {
         let kind = match part.kind {
@@ -131,7 +132,7 @@ fn shown(entity: &[Part]) -> String {
     entity.iter().map(part).collect::<Vec<_>>().join(", ")
 }
 
-/// The command that changes the quota that counts.
+/// Returns the command that changes the quota in effect.
 fn change(decided: &Decided) -> String {
     let with_entity = |command: SuggestedCommand, part: &Part| match (part.kind, &part.name) {
         (EntityType::User, Some(name)) => command.option("--user", name),
@@ -151,7 +152,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_command_names_the_entity_that_decides() {
+    fn suggested_command_names_the_effective_entity() {
         let entity = vec![
             Part { kind: EntityType::User, name: Some("al ice".into()) },
             Part { kind: EntityType::ClientId, name: None },
@@ -159,9 +160,9 @@ mod tests {
         let limit = Limit { entity, value: 1048576.0, shared_by: Shared::UserAndClient };
         let mut decided = Decided { quota: Kind::ProducerByteRate, limits: vec![limit], throttled_ms: None };
         assert_eq!(change(&decided), "logbus quotas set --user 'al ice' --default-client producer_byte_rate=LIMIT");
-        assert_eq!(now(&decided, Style::Human), "not known");
+        assert_eq!(now(&decided, Style::Human), "unknown");
         decided.throttled_ms = Some([(1, 0), (2, 350)].into());
-        assert_eq!(now(&decided, Style::Human), "waits 350ms at broker 2");
+        assert_eq!(now(&decided, Style::Human), "throttled 350ms by broker 2");
         assert_eq!(amount(decided.quota, &decided.limits[0], Style::Human), "1.0 MiB/s");
     }
 }

@@ -9,19 +9,19 @@ use crate::output::Output;
 use logbus_ops::Outcome;
 use logbus_ops::features::{self, METADATA_VERSION, UpgradeType, level_text};
 
-/// What both take.
+/// Arguments shared by `upgrade` and `downgrade`.
 #[derive(Debug, clap::Args)]
 struct Change {
-    /// Features and their levels; 0 switches one off
+    /// Features and their new levels; level 0 disables a feature
     #[arg(value_name = "FEATURE=LEVEL", required_unless_present = "release", conflicts_with = "release")]
     features: Vec<String>,
-    /// All features to the levels of this release of Apache Kafka, 4.0 or 4.0-IV1
+    /// Set all features to the levels of this Apache Kafka release, such as 4.0 or 4.0-IV1
     #[arg(long, value_name = "RELEASE")]
     release: Option<String>,
-    /// Do it; without this the cluster only says whether it would
+    /// Apply the change; without this flag, only validate and show it
     #[arg(short = 'y', long, visible_alias = "yes")]
     execute: bool,
-    /// Show what would be done, as without --execute
+    /// Only show the change (the default)
     #[arg(long, conflicts_with = "execute")]
     dry_run: bool,
     #[command(flatten)]
@@ -32,17 +32,17 @@ struct Change {
     output: Output,
 }
 
-/// Raise features, to a release or one by one
+/// Upgrade features, individually or to a Kafka release
 #[derive(Debug, clap::Args)]
 pub struct UpgradeArgs {
     #[command(flatten)]
     change: Change,
 }
 
-/// Lower features, to a release or one by one
+/// Downgrade features, individually or to a Kafka release
 #[derive(Debug, clap::Args)]
 pub struct DowngradeArgs {
-    /// Also where metadata is lost by it
+    /// Allow a downgrade that loses metadata
     #[arg(long = "unsafe")]
     unsafe_: bool,
     #[command(flatten)]
@@ -66,7 +66,7 @@ impl Change {
         if let Some(release) = &self.release {
             let level = features::metadata_version_level(release).ok_or_else(|| {
                 CliError::usage(format!(
-                    "`{release}` is not a release from 3.3 to 4.4, nor a step of one such as 4.0-IV1"
+                    "unknown release `{release}`: expected 3.3 to 4.4, or a metadata version such as 4.0-IV1"
                 ))
             })?;
             let all = features::levels_of(level).map(|(name, level)| (name.to_owned(), level));
@@ -78,10 +78,11 @@ impl Change {
                 let named = || features::metadata_version_level(level).filter(|_| name == METADATA_VERSION);
                 Some((name, level.parse().ok().or_else(named)?))
             });
-            let (name, level) = parsed
-                .ok_or_else(|| CliError::usage(format!("`{word}` is not FEATURE=LEVEL, as in group.version=1")))?;
+            let (name, level) = parsed.ok_or_else(|| {
+                CliError::usage(format!("expected FEATURE=LEVEL, such as group.version=1, got `{word}`"))
+            })?;
             if levels.insert(name.to_owned(), level).is_some() {
-                return Err(CliError::usage(format!("{name} is given twice")));
+                return Err(CliError::usage(format!("feature {name} is specified twice")));
             }
         }
         Ok(levels)
@@ -96,15 +97,15 @@ impl Change {
         for Outcome { name, result } in &outcomes {
             let level = level_text(name, levels.get(name).copied().unwrap_or_default());
             match result {
-                Ok(()) if self.execute => actions.did(name, &format!("{name} is at {level}"))?,
-                Ok(()) => actions.did(name, &format!("{name} would go to {level}"))?,
+                Ok(()) if self.execute => actions.did(name, &format!("set {name} to {level}"))?,
+                Ok(()) => actions.did(name, &format!("would set {name} to {level}"))?,
                 Err(refusal) => {
-                    let error = CliError::failed(format!("{name} to {level}: {}", refusal.text()))
-                        .with_hint("`logbus features describe` shows what is supported and what is on");
+                    let error = CliError::failed(format!("cannot set {name} to {level}: {}", refusal.text()))
+                        .with_hint("`logbus features describe` shows the supported and finalized versions");
                     actions.refused(name, &error);
                 }
             }
         }
-        actions.finish("add --execute to do it")
+        actions.finish("add --execute to apply the change")
     }
 }

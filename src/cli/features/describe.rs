@@ -6,7 +6,7 @@ use crate::output::Listing;
 use crate::table::Table;
 use logbus_ops::features::{self, Features, level_text};
 
-/// Show what the cluster supports and what is switched on
+/// Show supported and finalized feature versions
 #[derive(Debug, clap::Args)]
 pub struct Args {
     #[command(flatten)]
@@ -37,7 +37,7 @@ fn table(features: &Features) -> Table {
         let level = |level| level_text(&f.name, level);
         let state = match f.finalized {
             0 => "off",
-            on if on < f.max => "can be raised",
+            on if on < f.max => "upgradable",
             _ => "newest",
         };
         let on = if f.finalized == 0 { String::new() } else { level(f.finalized) };

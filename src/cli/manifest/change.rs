@@ -11,19 +11,20 @@ use crate::error::{CliError, Exit};
 use crate::output::{Output, say};
 use logbus_client::text_file::decoded;
 use logbus_model::SuggestedCommand;
+use logbus_model::plural;
 use logbus_ops::configs::impact::Impact;
 use logbus_ops::manifest::{self, Action, Change, Declared, Done, Kinds, MAX_BYTES, Rejection, Unknown};
 use logbus_ops::{OpsError, Result as OpsResult};
 
-/// Rejections listed in one error.
+/// Maximum number of rejections listed in one error.
 const MAX_LISTED: usize = 20;
 
-/// Show how a cluster differs from a file; changes nothing. Ends with 5 when it does
+/// Compare a manifest with the cluster (exit code 5 if they differ)
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
-The file:
-  cluster: 5L6g3nShT-eMCtK--X86sw       refused on any other cluster
-  owns: [team-a.]                       names of topics that --prune may delete
+Manifest format:
+  cluster: 5L6g3nShT-eMCtK--X86sw       only apply to this cluster
+  owns: [team-a.]                       prefixes of the topics that --prune may delete
   topics:
     clicks:
       partitions: 6
@@ -33,17 +34,18 @@ The file:
     all_brokers: {log.retention.ms: 86400000}
     groups: {billing: {consumer.session.timeout.ms: 50000}}
   quotas:
-    - entity: {user: alice}             null instead of a name is the default
+    - entity: {user: alice}             use null as the name for the default entity
       limits: {producer_byte_rate: 1048576}
   users:
     alice: {SCRAM-SHA-512: {iterations: 4096, password_env: ALICE_PASSWORD}}
   acls:
     User:alice:
-      - {allow: consume, topic: clicks, group: billing}     produce and consume: all that it takes
-      - {allow: read write, topic: team-a.*}                the star: all that begin so
+      - {allow: consume, topic: clicks, group: billing}     produce, consume: all required ACLs
+      - {allow: read write, topic: team-a.*}                a trailing * matches a prefix
       - {deny: alter-configs, cluster: true, host: 10.0.0.7}
 
-What the file does not say is left as it is. A password cannot be compared, only whether there is one.
+Anything that the manifest omits is left unchanged. Passwords cannot be compared, so only their
+presence is checked.
 
 The cluster validates the changes; the exit code is 1 if it rejects any.
 Limits: 64 MiB, and 3,000,000 keys and values with aliases expanded
@@ -61,25 +63,25 @@ pub struct PlanArgs {
     output: Output,
 }
 
-/// Make a cluster as a file says; deletes nothing without --prune
+/// Apply a manifest to the cluster (deletes nothing without --prune)
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
-`logbus plan --help` shows the form of the file.
+`logbus plan --help` shows the manifest format.
 
 All changes are validated first. If the cluster rejects one, nothing is changed.
 A config change that deletes records needs confirmation on a terminal.
 
 Examples:
   logbus apply -f cluster.yaml
-  logbus apply -f cluster.yaml --prune          shows what would be deleted, and changes nothing
+  logbus apply -f cluster.yaml --prune          preview the deletions without changing anything
   logbus apply -f cluster.yaml --prune --yes")]
 pub struct ApplyArgs {
     #[command(flatten)]
     file: File,
-    /// Validate and show the changes; change nothing
+    /// Validate and show the changes, without applying them
     #[arg(long)]
     dry_run: bool,
-    /// Delete what --prune finds, and do not ask before a config change that deletes records
+    /// Confirm the deletions of --prune, and skip the prompt before a config change that deletes records
     #[arg(short, long, alias = "execute")]
     yes: bool,
     #[command(flatten)]
@@ -90,14 +92,14 @@ pub struct ApplyArgs {
 
 #[derive(Debug, clap::Args)]
 struct File {
-    /// The file, YAML or JSON; `-` is stdin
+    /// Manifest in YAML or JSON, or `-` for stdin
     #[arg(short = 'f', long = "file", value_name = "FILE")]
     file: PathBuf,
-    /// Delete topics that begin as `owns` says and are not in the file, and settings, quotas, users and ACLs that the
-    /// parts of the file do not name
+    /// Delete what the manifest omits: topics that match a prefix in `owns`, and configs, quotas, users and ACLs in the
+    /// sections that it has
     #[arg(long)]
     prune: bool,
-    /// Take settings and limits that neither this program nor the cluster knows, as those of a plugin
+    /// Accept config and quota names unknown to logbus and the cluster, such as those of a plugin
     #[arg(long)]
     allow_unknown: bool,
 }
@@ -110,12 +112,13 @@ impl File {
             return Err(CliError::failed(message).with_hint("split it into several files"));
         };
         let declared = Declared::parse(&text).map_err(|e| {
-            CliError::failed(format!("{}: {e}", self.file.display())).with_hint("`logbus plan --help` shows the form")
+            CliError::failed(format!("{}: {e}", self.file.display()))
+                .with_hint("`logbus plan --help` shows the manifest format")
         })?;
         if declared.is_empty() {
             let message = "the manifest is empty: it has no topics, configs, quotas, users or acls";
             return Err(CliError::failed(format!("{}: {message}", self.file.display()))
-                .with_hint("`logbus export` writes one; `topics: {}` declares that there are no topics"));
+                .with_hint("`logbus export` generates a manifest; `topics: {}` declares that there are no topics"));
         }
         Ok(declared)
     }
@@ -140,20 +143,20 @@ impl File {
 
     fn rejection(&self, rejected: &[Rejection<'_>]) -> CliError {
         let message = format!("{} failed validation; nothing was changed", self.file.display());
-        let hint = format!("correct this, then check again with `{}`", self.command("apply").flag("--dry-run"));
+        let hint = format!("fix the manifest, then check it again with `{}`", self.command("apply").flag("--dry-run"));
         CliError::failed(message).with_details(rejection_lines(rejected)).with_hint(hint)
     }
 
-    /// Nothing of a file is done while one of its names is not known.
+    /// Rejects the whole manifest if it contains an unknown config or quota name.
     fn refuse<'a>(&self, unknown: impl Iterator<Item = &'a Unknown>) -> Result<(), CliError> {
         let all: Vec<String> = unknown.map(Unknown::to_string).collect();
         let [first, more @ ..] = &all[..] else { return Ok(()) };
         let error = CliError::failed(format!("{}: {first}", self.file.display())).with_details(more.to_vec());
-        Err(error.with_hint("--allow-unknown takes it as it stands, where the cluster has a plugin that knows it"))
+        Err(error.with_hint("if a plugin on the cluster defines this name, add --allow-unknown"))
     }
 
     fn compare(&self, declared: &Declared, connect: &Connect) -> Result<Vec<Change>, CliError> {
-        // A name that is nearly one of ours is misspelt; a cluster of others may know the rest.
+        // A name close to a known one is a typo. Other names may be known to a cluster that is not logbus.
         let mut unknown = if self.allow_unknown { Vec::new() } else { declared.unknown_names() };
         self.refuse(unknown.iter().filter(|unknown| unknown.nearest.is_some()))?;
         let (prune, wanted) = (self.prune, declared);
@@ -166,22 +169,25 @@ impl File {
         unknown.retain(|unknown| !names.contains(&(unknown.kind, unknown.name.clone())));
         self.refuse(unknown.iter())?;
         if self.prune && declared.topics.is_some() && declared.owns.is_empty() {
-            note!("note: no topic is deleted: `owns` does not say which names this file decides about");
+            note!("note: no topics are pruned, because the manifest lists no topic prefixes in `owns`");
         }
         if declared.cluster.is_none() {
-            note!("note: the file names no cluster, so it goes to any; `cluster: ID` ties it to one");
+            note!("note: the manifest applies to any cluster; add `cluster: ID` to restrict it to one");
         }
         Ok(changes)
     }
 }
 
-/// Refuses a cluster that the file is not for.
+/// Fails if the manifest is for a different cluster.
 fn locked(declared: &Declared, here: Option<&str>) -> OpsResult<()> {
     match (&declared.cluster, here) {
         (Some(wanted), here) if Some(wanted.as_str()) != here => Err(OpsError::Blocked {
-            message: format!("the file is for cluster {wanted}, and this is cluster {}", here.unwrap_or("without id")),
+            message: format!(
+                "the manifest is for cluster {wanted}, but the cluster ID is {}",
+                here.unwrap_or("unknown")
+            ),
             details: Vec::new(),
-            hint: "-b names the cluster to ask; `cluster:` in the file the one that it is for".into(),
+            hint: "use -b to connect to the right cluster, or correct `cluster:` in the manifest".into(),
         }),
         _ => Ok(()),
     }
@@ -219,14 +225,15 @@ impl PlanArgs {
             return Ok(Exit::Done);
         }
         impact::warn(&effects, &self.output, true)?;
-        // Drift is often checked with read-only credentials and without the passwords; that must not fail a valid file.
+        // Drift is often checked with read-only credentials and without the passwords. That must not fail a valid
+        // manifest.
         let allowed = if self.file.allow_unknown { declared.unknown_names() } else { Vec::new() };
         let (unverified, invalid): (Vec<_>, Vec<_>) = rejected.into_iter().partition(|rejection| {
             rejection.depends_on_caller || allowed.iter().any(|unknown| rejection.reason.contains(&unknown.name))
         });
         if !unverified.is_empty() {
             note!(
-                "warning: `apply` would fail here on these changes:\n  {}",
+                "warning: `apply` would fail on these changes in this environment:\n  {}",
                 rejection_lines(&unverified).join("\n  ")
             );
         }
@@ -234,7 +241,9 @@ impl PlanArgs {
             return Err(self.file.rejection(&invalid));
         }
         let error = CliError::failed(format!("the cluster differs from {}", self.file.file.display()));
-        Err(error.with_exit(Exit::ConditionFails).with_hint(format!("`{}` makes it so", self.file.command("apply"))))
+        Err(error
+            .with_exit(Exit::ConditionFails)
+            .with_hint(format!("`{}` applies the changes", self.file.command("apply"))))
     }
 }
 
@@ -256,7 +265,7 @@ impl ApplyArgs {
         if self.dry_run {
             let impossible: Vec<_> = changes.iter().filter_map(|c| Some((c, c.impossible.as_deref()?))).collect();
             let exit = Exit::after(impossible.len(), changes.len());
-            print_failures(impossible, "`apply` skips this change and makes the others");
+            print_failures(impossible, "`apply` skips this change and applies the others");
             say_or_note(&self.output, "Nothing was changed: leave out --dry-run to apply.\n")?;
             return Ok(exit);
         }
@@ -277,8 +286,8 @@ impl ApplyArgs {
         let failed: Vec<_> =
             done.iter().filter_map(|(change, result)| Some((*change, result.as_ref().err()?.as_str()))).collect();
         let count = failed.len();
-        print_failures(failed, &format!("`{}` shows what is left to do", self.file.command("plan")));
-        say_or_note(&self.output, &format!("done: {} of {} changes\n", done.len() - count, done.len()))?;
+        print_failures(failed, &format!("`{}` shows the remaining changes", self.file.command("plan")));
+        say_or_note(&self.output, &format!("applied {} of {}\n", done.len() - count, plural(done.len(), "change")))?;
         Ok(Exit::after(count, done.len()))
     }
 }
@@ -302,7 +311,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_file_goes_to_the_cluster_that_it_names_and_to_no_other() {
+    fn rejects_a_manifest_for_another_cluster() {
         let file = |text: &str| Declared::parse(text).unwrap();
         assert!(locked(&file("cluster: abc"), Some("abc")).is_ok());
         assert!(locked(&file("cluster: abc"), Some("xyz")).is_err());

@@ -12,7 +12,7 @@ use crate::yaml;
 use logbus_model::SuggestedCommand;
 use logbus_ops::manifest::{self, Kinds};
 
-/// Write down what a cluster has, as a file that `plan` and `apply` read
+/// Export the cluster's state as a manifest for `plan` and `apply`
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
 Examples:
@@ -20,18 +20,18 @@ Examples:
   logbus export --only topics --out topics.yaml
   logbus export --topic clicks --topic orders
 
-Values that the cluster keeps to itself, passwords above all, are not in the file.")]
+Sensitive values, such as passwords, are not exported.")]
 pub struct Args {
-    /// Only these parts [default: all that the cluster serves]
-    #[arg(long, value_enum, value_name = "PART,…", value_delimiter = ',')]
+    /// Only export these sections [default: all that the cluster supports]
+    #[arg(long, value_enum, value_name = "SECTION,…", value_delimiter = ',')]
     only: Vec<Part>,
-    /// Only this topic, and no other part; may be repeated
+    /// Only export this topic, and no other section (repeatable)
     #[arg(long = "topic", value_name = "TOPIC", conflicts_with = "only")]
     topics: Vec<String>,
-    /// The cluster's own topics too
+    /// Include internal topics
     #[arg(long)]
     internal: bool,
-    /// Write to a file; `-` is stdout
+    /// Output file, or `-` for stdout
     #[arg(long, value_name = "FILE", default_value = "-")]
     out: PathBuf,
     #[command(flatten)]
@@ -68,12 +68,12 @@ impl Args {
             read.unread.retain(|(_, name), _| self.topics.contains(name));
         }
         let mut untold = PartialAnswer::default();
-        read.unread.iter().for_each(|((_, name), why)| untold.add_line(&format!("{name} is left out: {why}")));
+        read.unread.iter().for_each(|((_, name), why)| untold.add_line(&format!("skipped {name}: {why}")));
         if let (Some(topics), false) = (&mut read.now.topics, self.topics.is_empty()) {
             let is_missing = |name: &&String| !topics.contains_key(*name) && untold.is_empty();
             if let Some(missing) = self.topics.iter().find(is_missing) {
-                return Err(CliError::failed(format!("{missing}: there is no such topic"))
-                    .with_hint("`logbus topics list` shows the topics there are"));
+                return Err(CliError::failed(format!("topic {missing} does not exist"))
+                    .with_hint("`logbus topics list` lists the topics"));
             }
             topics.retain(|name, _| self.topics.contains(name));
         }
@@ -81,10 +81,10 @@ impl Args {
             note!("note: {part}");
         }
         for (_, name, setting) in &read.secrets {
-            note!("note: {setting} of {name} is left out: it is a secret");
+            note!("note: skipped {setting} of {name}, because it is sensitive");
         }
         let value = serde_json::to_value(&read.now)
-            .map_err(|e| CliError::failed(format!("cannot write the cluster down: {e}")))?;
+            .map_err(|e| CliError::failed(format!("cannot serialize the manifest: {e}")))?;
         let text = yaml::write(&value);
         if self.out == Path::new("-") {
             say(&text)?;

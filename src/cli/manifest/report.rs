@@ -20,13 +20,13 @@ const COLUMNS: [&str; 7] = ["ACTION", "KIND", "NAME", "WHAT", "NOW", "WANTED", "
 struct Row<'a> {
     #[serde(flatten)]
     change: &'a Change,
-    /// The value in effect where the manifest adds an override.
+    /// Value currently in effect, if the manifest adds an override.
     #[serde(skip_serializing_if = "Option::is_none")]
     inherited_now: Option<&'a Effective>,
-    /// The value in effect after the manifest deletes an override.
+    /// Value in effect after the manifest deletes an override.
     #[serde(skip_serializing_if = "Option::is_none")]
     inherited_after: Option<&'a Effective>,
-    /// Listed with the first config change of the topic, or else of the brokers.
+    /// Records at risk, listed with the topic's first config change, or else with the first broker config change.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     records_at_risk: Vec<&'a RecordsAtRisk>,
     #[serde(skip)]
@@ -63,7 +63,7 @@ fn rows<'a>(changes: &'a [Change], impact: &'a Impact) -> Vec<Row<'a>> {
 /// Prints the changes in the chosen format.
 pub(super) fn show(changes: &[Change], impact: &Impact, output: &Output) -> Result<(), CliError> {
     if changes.is_empty() && output.is_table() {
-        return say("Nothing has to change.\n");
+        return say("No changes are needed.\n");
     }
     let rows = rows(changes, impact);
     let names = || changes.iter().map(|change| change.name.clone()).collect();
@@ -91,8 +91,8 @@ pub(super) fn failure_lines<'a>(failures: impl IntoIterator<Item = (&'a Change, 
     let keys = failures.iter().map(|(change, reason)| (change.kind, change.name.as_str(), *reason));
     let line = |key: (Kind, &str, &str)| {
         let what = whats.get(&key).map_or("", String::as_str);
-        // The line names the resource already.
-        let reason = key.2.strip_prefix("cannot change the settings of ").and_then(|rest| rest.split_once(": "));
+        // The line already names the resource.
+        let reason = key.2.strip_prefix("cannot alter the configs of ").and_then(|rest| rest.split_once(": "));
         format!("{} {}{what}: {}", kind(key.0), key.1, reason.map_or(key.2, |(_, reason)| reason))
     };
     keys.filter(|key| seen.insert(*key)).map(line).collect()
@@ -129,7 +129,7 @@ fn narrowed(table: Table, changes: &[Change]) -> Table {
     narrow
 }
 
-/// Inherited values are shown only to a user; in CSV, an empty cell keeps meaning that there is no override.
+/// Builds the table. Inherited values are omitted from CSV, where an empty cell means that there is no override.
 fn table(rows: &[Row<'_>], shows_inherited: bool) -> Table {
     let mut table = Table::new(&COLUMNS);
     for row in rows {
@@ -152,7 +152,7 @@ fn table(rows: &[Row<'_>], shows_inherited: bool) -> Table {
             change.what.clone(),
             cell(&change.now, row.inherited_now),
             cell(&change.wanted, row.inherited_after),
-            change.impossible.as_ref().map(|why| format!("cannot be done: {why}")).unwrap_or_default(),
+            change.impossible.as_ref().map(|why| format!("cannot be applied: {why}")).unwrap_or_default(),
         ]);
     }
     table

@@ -1,5 +1,5 @@
-//! What every command that moves replicas shares: showing a plan, and carrying it out with a throttle, a way back and a
-//! bar.
+//! Shared by all commands that reassign replicas: shows a plan, and executes it with a throttle, an undo file and a
+//! progress bar.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -17,36 +17,37 @@ use crate::table::Table;
 use logbus_cli_common::terminal;
 use logbus_client::{At, read_text};
 use logbus_model::SuggestedCommand;
+use logbus_model::plural;
 use logbus_ops::configs::impact::min_isr_above;
 use logbus_ops::reassign::apply::{self, Order, Seen};
 use logbus_ops::reassign::prior_throttles::PriorThrottles;
 use logbus_ops::reassign::throttle::Limits;
 use logbus_ops::reassign::{Plan, file, name};
 
-/// Copies smaller than this are over before a throttle would matter.
+/// Plan size from which a missing throttle causes a warning. Smaller copies finish before a throttle would matter.
 const UNTHROTTLED_WARNING_BYTES: u64 = 50_000_000;
 
-/// How moves are carried out.
+/// Flags that control how a reassignment is executed.
 #[derive(Clone, Debug, clap::Args)]
 pub struct Carrying {
-    /// Bytes a second between brokers, 50MB for instance; slowed down while other replicas fall behind
-    #[arg(long, value_name = "RATE", value_parser = rate, help_heading = "Moving")]
+    /// Limit replication to this many bytes per second, such as 50MB; lowered while other replicas lag
+    #[arg(long, value_name = "RATE", value_parser = rate, help_heading = "Reassignment")]
     throttle: Option<u64>,
-    /// Where to write the way back, as a plan that `apply` and Kafka's tool take
-    #[arg(long, value_name = "FILE", help_heading = "Moving")]
+    /// Path of the undo file, a plan that `reassign apply` and kafka-reassign-partitions accept
+    #[arg(long, value_name = "FILE", help_heading = "Reassignment")]
     undo: Option<PathBuf>,
-    /// Start the moves and come back at once. The throttle stays until `logbus partitions reassign status` finds them done
-    #[arg(long, help_heading = "Moving")]
+    /// Start the reassignment and exit. The throttle stays until `logbus partitions reassign status` sees it finish
+    #[arg(long, help_heading = "Reassignment")]
     no_wait: bool,
-    /// Wait until everything is where it shall be; what happens without it too
-    #[arg(long, conflicts_with = "no_wait", help_heading = "Moving")]
+    /// Wait for the reassignment to finish (the default)
+    #[arg(long, conflicts_with = "no_wait", help_heading = "Reassignment")]
     wait: bool,
 }
 
-/// A rate as people write it: `50MB`, `50MB/s`; the brokers take nothing below 1 byte a second.
+/// Parses a rate such as `50MB` or `50MB/s`. Brokers require at least 1 byte per second.
 pub fn rate(text: &str) -> Result<u64, String> {
     match display::parse_size(text.trim().trim_end_matches("/s"))? {
-        0 => Err("a rate of 0 would stop the replicas for good".to_owned()),
+        0 => Err("the rate must be above 0, or replication would stop".to_owned()),
         rate => Ok(rate),
     }
 }
@@ -63,13 +64,13 @@ pub fn show(plan: &Plan, output: &Output) -> Result<(), CliError> {
     let shown = Shown { moves: &plan.moves, replicas: plan.replicas(), bytes: plan.bytes() };
     let names = || plan.moves.iter().map(|m| name(&m.at())).collect();
     if plan.moves.is_empty() && output.is_table() {
-        return say("Nothing has to move.\n");
+        return say("No reassignment is needed.\n");
     }
     output.show("reassignment-plan", &shown, names, |_, style| table(plan, style))?;
     if output.is_table() { say(&format!("{}\n", sum(plan))) } else { Ok(()) }
 }
 
-/// What moves where, a row a partition.
+/// Builds the table of a plan, with one row per partition.
 pub fn table(plan: &Plan, style: Style) -> Table {
     let mut table = Table::new(&["TOPIC", ">P", "FROM", "TO", ">COPIES", ">SIZE"]);
     for m in &plan.moves {
@@ -85,13 +86,13 @@ pub fn table(plan: &Plan, style: Style) -> Table {
     table
 }
 
-/// What a plan comes to.
+/// Summarizes a plan in one line.
 pub fn sum(plan: &Plan) -> String {
     let bytes = display::size(i64::try_from(plan.bytes()).unwrap_or(i64::MAX));
-    format!("{} partitions change, {} replicas to copy, {bytes}", plan.moves.len(), plan.replicas())
+    format!("{}, {} to copy, {bytes}", plural(plan.moves.len(), "partition"), plural(plan.replicas(), "replica"))
 }
 
-/// The limits that stood before a move, as its way back has them; `None` for any other plan.
+/// Reads the throttles that an undo file recorded before its reassignment. Returns `None` for any other plan.
 pub fn standing(path: &Path) -> Result<Option<PriorThrottles>, CliError> {
     read(path)?;
     let text = read_text(path).map_err(|e| CliError::file("read", path, &e))?;
@@ -102,13 +103,13 @@ pub fn standing(path: &Path) -> Result<Option<PriorThrottles>, CliError> {
 pub fn read(path: &Path) -> Result<BTreeMap<At, Vec<i32>>, CliError> {
     let text = read_text(path).map_err(|e| CliError::file("read", path, &e))?;
     let entries = file::parse(&text).and_then(|entries| file::check(&entries).map(|()| entries)).map_err(|e| {
-        CliError::failed(format!("{} is not a plan: {e}", path.display()))
-            .with_hint("`logbus partitions reassign plan --out FILE` writes one")
+        CliError::failed(format!("{} is not a valid reassignment plan: {e}", path.display()))
+            .with_hint("`logbus partitions reassign plan --out FILE` generates one")
     })?;
     if let Some(((at, id), dir)) = file::log_dirs(&entries).into_iter().next() {
-        let message = format!("{}: {} on broker {id} shall go to {dir}", path.display(), name(&at));
+        let message = format!("{}: the plan moves {} on broker {id} to log directory {dir}", path.display(), name(&at));
         return Err(CliError::failed(message)
-            .with_hint("moves between log directories are made by `logbus partitions move-dir`"));
+            .with_hint("use `logbus partitions move-dir` to move replicas between log directories"));
     }
     Ok(file::replicas(&entries))
 }
@@ -128,16 +129,16 @@ pub fn warn_min_isr(connect: &Connect, plan: &Plan) -> Result<(), CliError> {
 }
 
 impl Carrying {
-    /// Whether [`Carrying::carry_out`] returns only after the reassignment has finished.
+    /// Returns whether [`ExecuteArgs::execute`] waits for the reassignment to finish.
     pub fn waits(&self) -> bool {
         !self.no_wait
     }
 
-    /// Carries a plan out. The way back is written to `undo` if the operator named no file.
+    /// Executes a plan. The undo file is written to `undo` unless `--undo` was given.
     pub fn carry_out(&self, connect: &Connect, output: &Output, plan: &Plan, undo: &Path) -> Result<Exit, CliError> {
         let mut actions = Actions::new(output, "move", "partition", false)?;
         if plan.moves.is_empty() {
-            actions.say("Nothing has to move.")?;
+            actions.say("No reassignment is needed.")?;
             return actions.finish("");
         }
         let undo = self.undo.as_deref().unwrap_or(undo);
@@ -146,7 +147,7 @@ impl Carrying {
             note!("warning: copying without a throttle can slow down clients; see --throttle");
         }
         let bar = Bar::over(plan.bytes());
-        let back = format!("the way back: {}", SuggestedCommand::new("partitions reassign apply").arg(undo.display()));
+        let back = format!("to undo: {}", SuggestedCommand::new("partitions reassign apply").arg(undo.display()));
         let interrupted = connect.run(|cluster| async move {
             let throttle = apply::start(&cluster, plan, order).await?;
             if self.no_wait {
@@ -166,7 +167,7 @@ impl Carrying {
         });
         let interrupted = match interrupted {
             Ok(interrupted) => interrupted,
-            // Whoever reads the error must know that there is a way back, if there is one.
+            // The user needs the undo command most after a failure, so print it if the file was written.
             Err(error) if undo.exists() => {
                 note!("{back}");
                 return Err(error);
@@ -186,22 +187,22 @@ impl Carrying {
             let status = SuggestedCommand::new("partitions reassign status");
             match self.throttle {
                 Some(_) => note!(
-                    "next: {}   shows how far it is; the throttle stays until this is run after the end",
+                    "next: {}   shows the progress, and removes the throttle once the reassignment has finished",
                     status.arg(undo.display())
                 ),
-                None => note!("next: {status}   shows how far it is"),
+                None => note!("next: {status}   shows the progress"),
             }
         }
         Ok(if interrupted { Exit::Partly } else { Exit::Done })
     }
 }
 
-/// A name for the way back that no earlier move has taken.
+/// Returns an undo file name that no earlier reassignment has used.
 pub fn undo_file(what: &str) -> PathBuf {
     logbus_ops::undo::file(what)
 }
 
-/// Says which brokers keep the rate of a move that is over.
+/// Reports the brokers that were down and still have the throttle of a finished reassignment.
 fn say_down(cleared: &Limits) {
     down(cleared).iter().for_each(|line| note!("{line}"));
 }
@@ -209,30 +210,30 @@ fn say_down(cleared: &Limits) {
 fn down(cleared: &Limits) -> Vec<String> {
     let line = |id: &i32| {
         format!(
-            "broker {id} is down and keeps its rate, which slows nothing now. When it is back: logbus brokers throttle \
-             --clear --broker {id}"
+            "broker {id} is down and still has its throttle rate, which has no effect now. When it is back, run: \
+             logbus brokers throttle --clear --broker {id}"
         )
     };
     cleared.down.iter().map(line).collect()
 }
 
-/// Says which throttle was taken off, if one was.
+/// Prints which throttles were removed, if any.
 pub fn say_cleared(cleared: &Limits) {
     words_of(cleared).iter().for_each(|line| note!("{line}"));
 }
 
-/// Which throttle was taken off, if one was, a line each.
+/// Describes the removed throttles, and the brokers that still have one, one per line.
 pub fn words_of(cleared: &Limits) -> Vec<String> {
     let mut lines = down(cleared);
     if !cleared.moved_topics.is_empty() {
         let topics = cleared.moved_topics.iter().map(String::as_str).collect::<Vec<_>>().join(",");
         let brokers: Vec<i32> = cleared.brokers.keys().copied().collect();
-        lines.push(format!("took the throttle off topics {topics} and brokers {}", display::ids(&brokers)));
+        lines.push(format!("removed the throttle from topics {topics} and brokers {}", display::ids(&brokers)));
     }
     lines
 }
 
-/// A bar on a terminal, nothing elsewhere.
+/// A progress bar that is drawn only on a terminal.
 struct Bar {
     bar: Option<ProgressBar>,
     total: u64,
@@ -249,16 +250,17 @@ impl Bar {
 
     fn show(&self, seen: &Seen) {
         let Some(bar) = &self.bar else { return };
-        // Partitions that have arrived are no longer counted: what is left is taken from the whole.
+        // Finished partitions drop out of the progress report, so subtract the remaining bytes from the total.
         let left = seen.progress.total_bytes().saturating_sub(seen.progress.done_bytes());
         bar.set_position(self.total.saturating_sub(left));
         let bytes = |n: f64| display::size(n as i64);
         let time =
             seen.progress.time_left(seen.rate).map_or_else(String::new, |t| format!("  {} left", display::duration(t)));
-        let limit =
-            seen.throttle.map_or_else(String::new, |rate| format!(", at most {}/s a broker", bytes(rate as f64)));
-        let partitions = seen.progress.partitions.len();
-        bar.set_message(format!("{}/s{limit}{time}  {partitions} partitions", bytes(seen.rate)));
+        let limit = seen
+            .throttle
+            .map_or_else(String::new, |rate| format!(", throttled to {}/s per broker", bytes(rate as f64)));
+        let partitions = plural(seen.progress.partitions.len(), "partition");
+        bar.set_message(format!("{}/s{limit}{time}  {partitions}", bytes(seen.rate)));
     }
 
     fn finish(&self) {
@@ -273,7 +275,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn rates_are_sizes_a_second_and_never_nothing() {
+    fn parses_rates_and_rejects_zero() {
         assert_eq!([rate("50MB"), rate("50MB/s"), rate("1MiB")], [Ok(50_000_000), Ok(50_000_000), Ok(1 << 20)]);
         assert!(rate("0").is_err() && rate("fast").is_err());
     }

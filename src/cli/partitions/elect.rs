@@ -8,22 +8,22 @@ use logbus_client::{Cluster, Topics};
 use logbus_model::{ErrorCode, SortRows as _, SuggestedCommand};
 use logbus_ops::elections::{self, Election, ElectionOutcome, ElectionType};
 
-/// Elect leaders: the preferred replicas, or any that are left
+/// Run a preferred or unclean leader election
 #[derive(Debug, clap::Args)]
 pub struct Args {
-    /// Topics, or single partitions of them as TOPIC:PARTITION
+    /// Topics, or partitions as TOPIC:PARTITION
     #[arg(value_name = "TOPIC[:PARTITION]", required_unless_present = "all", conflicts_with = "all")]
     partitions: Vec<String>,
-    /// Every partition that needs an election of that kind
+    /// Run the election for all partitions that need it
     #[arg(long)]
     all: bool,
-    /// Take any replica that is alive where none in sync is left: records that only the others have are lost
+    /// Elect an out-of-sync replica if no in-sync replica is available (may lose records)
     #[arg(long, requires = "sure")]
     unclean: bool,
     /// Confirm --unclean
     #[arg(long, alias = "execute", group = "sure")]
     yes: bool,
-    /// Show which partitions would get another leader, change nothing
+    /// Show the partitions that would get a new leader, without electing
     #[arg(long, group = "sure")]
     dry_run: bool,
     #[command(flatten)]
@@ -55,7 +55,7 @@ impl Args {
             self.output.show("elections", &elections, names, |_, _| table(&elections))?;
         }
         if self.dry_run && led > 0 && self.output.is_table() {
-            say("Nothing was changed: leave out --dry-run to elect.\n")?;
+            say("Nothing was changed: leave out --dry-run to run the election.\n")?;
         }
         let refused: Vec<CliError> = elections.iter().filter_map(refusal_of).collect();
         refused.iter().for_each(CliError::print);
@@ -63,18 +63,18 @@ impl Args {
     }
 }
 
-/// Why a partition had no election, where it was refused.
+/// Returns the error for an election that the controller rejected.
 pub fn refusal_of(election: &Election) -> Option<CliError> {
     let ElectionOutcome::Refused(refusal) = &election.outcome else { return None };
     let at = format!("{}:{}", election.topic, election.partition);
     let hint = match refusal.code {
-        ErrorCode::UnknownTopicOrPartition => "`logbus topics list` shows the topics there are".to_owned(),
+        ErrorCode::UnknownTopicOrPartition => "`logbus topics list` lists the topics".to_owned(),
         _ => format!("`{}` shows which replicas are in sync", SuggestedCommand::new("isr").arg(&election.topic)),
     };
-    Some(CliError::failed(format!("no election of {at}: {}", refusal.text())).with_hint(hint))
+    Some(CliError::failed(format!("leader election failed for {at}: {}", refusal.text())).with_hint(hint))
 }
 
-/// Topics stand for all of their partitions.
+/// Parses `TOPIC[:PARTITION]` arguments, expanding a topic to all of its partitions.
 pub async fn expand(cluster: &Cluster, words: &[String]) -> Result<Vec<(String, i32)>, CliError> {
     let mut wanted = Vec::new();
     for word in words {
@@ -82,14 +82,14 @@ pub async fn expand(cluster: &Cluster, words: &[String]) -> Result<Vec<(String, 
         match single {
             Some((topic, Ok(partition))) => wanted.push((topic.to_owned(), partition)),
             Some((_, Err(_))) => {
-                return Err(CliError::usage(format!("`{word}` is not TOPIC or TOPIC:PARTITION")));
+                return Err(CliError::usage(format!("expected TOPIC or TOPIC:PARTITION, got `{word}`")));
             }
             None => {
                 let metadata = cluster.metadata(Topics::Named(std::slice::from_ref(word))).await?;
                 let topic = metadata.topics.get(word).filter(|topic| topic.error == ErrorCode::None);
                 let topic = topic.ok_or_else(|| {
-                    CliError::failed(format!("there is no topic {word}"))
-                        .with_hint("`logbus topics list` shows the topics there are")
+                    CliError::failed(format!("topic {word} does not exist"))
+                        .with_hint("`logbus topics list` lists the topics")
                 })?;
                 wanted.extend(topic.partitions.iter().map(|p| (word.clone(), p.index)));
             }
@@ -98,7 +98,7 @@ pub async fn expand(cluster: &Cluster, words: &[String]) -> Result<Vec<(String, 
     Ok(wanted)
 }
 
-/// What became of each partition.
+/// Builds the table of election results.
 pub fn table(elections: &[Election]) -> Table {
     let mut table = Table::new(&["TOPIC", ">P", "ELECTION"]);
     for election in elections {

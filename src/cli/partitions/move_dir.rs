@@ -13,22 +13,22 @@ use logbus_model::ErrorCode;
 use logbus_ops::reassign::name;
 use logbus_ops::reassign::requests::{self, LogDirs};
 
-/// Move replicas to another log directory of their broker
+/// Move replicas to another log directory on the same broker
 ///
-/// The broker copies the log while it goes on serving, and swaps the two when the copy has all. A move back to where the
-/// replica lies gives up one that is under way.
+/// The broker keeps serving the partition while it copies the log, and switches to the copy once it has caught up. To
+/// cancel a move, move the replica back to its current directory.
 #[derive(Debug, clap::Args)]
 pub struct Args {
-    /// Partitions
+    /// Partitions to move
     #[arg(value_name = "TOPIC:PARTITION", required = true)]
     partitions: Vec<String>,
-    /// The broker whose replicas move
+    /// Broker that hosts the replicas
     #[arg(long, value_name = "ID")]
     broker: i32,
-    /// The directory that they move to, as `logbus brokers log-dirs` shows it
+    /// Destination directory, as `logbus brokers log-dirs` shows it
     #[arg(long, value_name = "DIR")]
     to: String,
-    /// Ask whether it could be done, change nothing
+    /// Validate the change without applying it
     #[arg(long)]
     dry_run: bool,
     #[command(flatten)]
@@ -37,7 +37,7 @@ pub struct Args {
     output: Output,
 }
 
-/// What the broker said of one replica.
+/// The broker's result for one replica.
 #[derive(Serialize)]
 struct Asked {
     topic: String,
@@ -72,13 +72,13 @@ impl Args {
         let refused: Vec<&ErrorCode> = answers.values().filter(|code| **code != ErrorCode::None).collect();
         if refused.len() < answers.len() && self.output.is_table() {
             match self.dry_run {
-                true => say("Nothing was changed: leave out --dry-run to move.\n")?,
-                false => note!("next: logbus brokers log-dirs   shows the copies, and how far they are"),
+                true => say("Nothing was changed: leave out --dry-run to move the replicas.\n")?,
+                false => note!("next: logbus brokers log-dirs   shows the progress"),
             }
         }
         if refused.contains(&&ErrorCode::LogDirNotFound) {
             CliError::failed(format!("broker {} has no log directory {}", self.broker, self.to))
-                .with_hint("`logbus brokers log-dirs` shows those it has")
+                .with_hint("`logbus brokers log-dirs` lists its log directories")
                 .print();
         }
         Ok(match refused.len() {
@@ -91,7 +91,7 @@ impl Args {
 
 fn at(word: &str) -> Result<At, CliError> {
     let parsed = word.rsplit_once(':').and_then(|(topic, partition)| Some((topic.to_owned(), partition.parse().ok()?)));
-    parsed.ok_or_else(|| CliError::usage(format!("`{word}` is not TOPIC:PARTITION")))
+    parsed.ok_or_else(|| CliError::usage(format!("expected TOPIC:PARTITION, got `{word}`")))
 }
 
 fn table(asked: &[Asked], dry_run: bool) -> Table {

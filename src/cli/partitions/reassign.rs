@@ -9,21 +9,21 @@ use clap::Subcommand;
 
 use crate::error::{CliError, Exit};
 
-/// The verbs.
+/// Subcommands of `logbus partitions reassign`.
 #[derive(Debug, Subcommand)]
 pub enum Verb {
-    /// Show which replicas would move, and write it down; moves nothing
+    /// Generate a reassignment plan (exit code 5 if replicas need to move)
     Plan(plan::Args),
-    /// Move replicas as a plan says
+    /// Execute a reassignment plan
     Apply(apply::Args),
-    /// Show how far moves are; take the throttle off when they are done
+    /// Show reassignment progress, and remove the throttle when finished
     Status(status::Args),
-    /// Stop moves: replicas stay where they were
+    /// Cancel reassignments (dry run without --yes)
     Cancel(cancel::Args),
 }
 
 impl Verb {
-    /// Runs the verb.
+    /// Runs the subcommand.
     pub fn run(self) -> Result<Exit, CliError> {
         match self {
             Verb::Plan(args) => args.run(),

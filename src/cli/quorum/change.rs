@@ -8,19 +8,22 @@ use crate::error::{CliError, Exit};
 use crate::output::Output;
 use logbus_client::Properties;
 use logbus_model::Uuid;
+use logbus_model::plural;
 use logbus_ops::cluster::{Side, unregister};
 use logbus_ops::quorum;
 
-/// Give a controller a vote; it must run and follow the quorum already
+/// Add a controller to the quorum as a voter
+///
+/// The controller must already be running as an observer.
 #[derive(Debug, clap::Args)]
 pub struct AddArgs {
-    /// The new controller's own server.properties, on the machine where its data directories are
+    /// The new controller's server.properties; run this on the machine with its data directories
     #[arg(short, long, value_name = "FILE")]
     config: PathBuf,
-    /// Do it; without this only says what would be done
+    /// Apply the change; without this flag, only show it
     #[arg(short = 'y', long, visible_alias = "yes")]
     execute: bool,
-    /// Show what would be done, as without --execute
+    /// Only show the change (the default)
     #[arg(long, conflicts_with = "execute")]
     dry_run: bool,
     #[command(flatten)]
@@ -35,11 +38,12 @@ impl AddArgs {
     pub(super) fn run(self) -> Result<Exit, CliError> {
         let properties = Properties::load(&self.config).map_err(|e| CliError::file("read", &self.config, &e))?;
         let voter = quorum::new_voter(&properties).map_err(|message| {
-            let hint = "--config takes the file of the controller to be added, beside its formatted directories";
+            let hint =
+                "pass the new controller's config file as --config, on the machine with its formatted directories";
             CliError::failed(format!("{}: {message}", self.config.display())).with_hint(hint)
         })?;
         let what = format!(
-            "controller {} with directory id {} at {}",
+            "controller {} with directory ID {} at {}",
             voter.id,
             voter.directory_id,
             voter.addresses().join(", ")
@@ -48,7 +52,7 @@ impl AddArgs {
         let name = voter.id.to_string();
         if !self.execute {
             actions.did(&name, &format!("would add {what}"))?;
-            return actions.finish("add --execute to do it");
+            return actions.finish("add --execute to apply the change");
         }
         let (cluster, side) = self.connect.cluster_or(&self.controllers)?;
         block_on(quorum::add_voter(&cluster, side, &voter))??;
@@ -57,22 +61,22 @@ impl AddArgs {
     }
 }
 
-/// Take the vote from a controller
+/// Remove a voter from the quorum
 #[derive(Debug, clap::Args)]
 pub struct RemoveArgs {
     /// The controller's node.id
     #[arg(value_name = "ID")]
     id: i32,
-    /// The id of its metadata directory; looked up without it
+    /// ID of the controller's metadata directory [default: looked up in the quorum]
     #[arg(short, long, value_name = "ID")]
     directory_id: Option<Uuid>,
-    /// Then take the controller off the list, too, as one that will not come back
+    /// Also unregister the controller, if it will not come back
     #[arg(long)]
     unregister: bool,
-    /// Do it; without this only says what would be done
+    /// Apply the change; without this flag, only show it
     #[arg(short = 'y', long, visible_alias = "yes")]
     execute: bool,
-    /// Show what would be done, as without --execute
+    /// Only show the change (the default)
     #[arg(long, conflicts_with = "execute")]
     dry_run: bool,
     #[command(flatten)]
@@ -96,22 +100,23 @@ impl RemoveArgs {
                 .find(|voter| self.directory_id.is_none_or(|directory| directory == voter.directory_id));
             let voter = found.ok_or_else(|| {
                 let voters: Vec<String> = quorum.voters.iter().map(|voter| voter.id.to_string()).collect();
-                CliError::failed(format!("controller {id} is not a voter: the voters are {}", voters.join(", ")))
-                    .with_hint("`logbus quorum describe -o wide` shows ids and directories")
+                CliError::failed(format!("controller {id} is not a voter (current voters: {})", voters.join(", ")))
+                    .with_hint("`logbus quorum describe -o wide` shows node IDs and directory IDs")
             })?;
             let left = quorum.voters.len() - 1;
             if left == 0 {
                 let hint = "add another controller first: `logbus quorum add`";
                 return Err(CliError::failed(format!("controller {id} is the only voter")).with_hint(hint));
             }
-            let what = format!("controller {id} with directory id {}; {left} voters are left", voter.directory_id);
+            let left = plural(left, "voter");
+            let what = format!("controller {id} with directory ID {}, leaving {left}", voter.directory_id);
             let mut actions = Actions::new(&self.output, "remove", "controller", !self.execute)?;
             if !self.execute {
                 actions.did(&id.to_string(), &format!("would remove {what}"))?;
                 if self.unregister {
                     actions.did(&id.to_string(), &format!("would unregister controller {id}"))?;
                 }
-                return actions.finish("add --execute to do it");
+                return actions.finish("add --execute to apply the change");
             }
             quorum::remove_voter(&cluster, side, id, voter.directory_id).await?;
             actions.did(&id.to_string(), &format!("removed {what}"))?;

@@ -6,9 +6,10 @@ use crate::error::{CliError, Exit};
 use crate::output::{Listing, say};
 use crate::style::Style;
 use crate::table::Table;
+use logbus_model::plural;
 use logbus_ops::quorum::{self, Quorum, Replica};
 
-/// Show who keeps the metadata log, who leads, and who is behind
+/// Show the metadata quorum's leader, voters, observers and lag
 #[derive(Debug, clap::Args)]
 pub struct Args {
     #[command(flatten)]
@@ -32,12 +33,12 @@ impl Args {
         }
         if self.output.is_table() {
             say(&format!(
-                "cluster {}   leader {}   epoch {}   high watermark {}   {} voters\n\n",
+                "cluster {}   leader {}   epoch {}   high watermark {}   {}\n\n",
                 quorum.cluster_id,
                 quorum.leader_id,
                 quorum.leader_epoch,
                 quorum.high_watermark,
-                quorum.voters.len()
+                plural(quorum.voters.len(), "voter")
             ))?;
         }
         self.print(&quorum)?;
@@ -49,23 +50,24 @@ impl Args {
         self.output.show("quorum", quorum, names, |wide, style| table(quorum, wide, style))
     }
 
-    /// What is known is shown, and is not what was asked for.
+    /// Prints what is known about a quorum without a leader, then fails.
     fn leaderless(&self, quorum: &Quorum) -> Result<Exit, CliError> {
         if !self.output.is_table() || !quorum.voters.is_empty() {
             self.print(quorum)?;
         }
         let voters: Vec<i32> = quorum.voters.iter().map(|voter| voter.id).collect();
         let hint = if voters.is_empty() {
-            "start the controllers; `logbus quorum describe --bootstrap-controller HOST:PORT` asks one itself"
+            "start the controllers; `logbus quorum describe --bootstrap-controller HOST:PORT` queries one directly"
                 .to_owned()
         } else {
             format!(
-                "{} of the controllers {} must run and reach each other; they elect one within seconds",
+                "at least {} of controllers {} must be running and able to reach each other; they then elect a \
+                 leader within seconds",
                 quorum.majority(),
                 display::ids(&voters)
             )
         };
-        Err(CliError::failed(format!("no controller is active in cluster {}", quorum.cluster_id))
+        Err(CliError::failed(format!("cluster {} has no active controller", quorum.cluster_id))
             .with_exit(Exit::Unreachable)
             .with_hint(hint))
     }
@@ -77,7 +79,7 @@ fn table(quorum: &Quorum, wide: bool, style: Style) -> Table {
         columns.extend(["DIRECTORY ID", "ENDPOINTS"]);
     }
     let mut table = Table::new(&columns);
-    // By the leader's clock: the two clocks need not agree, and the leader's own row says what it was then.
+    // Use the leader's clock, which may differ from ours. The leader's own row holds its current time.
     let now = quorum.leader().and_then(|leader| leader.last_fetch);
     let ago = |at: Option<i64>| match (at, now) {
         (Some(at), Some(now)) => style.ago(at, now),

@@ -13,11 +13,11 @@ use logbus_ops::quotas;
 pub struct SetArgs {
     #[command(flatten)]
     entity: Entity,
-    /// New limits: producer_byte_rate, consumer_byte_rate, request_percentage, controller_mutation_rate; of addresses
-    /// connection_creation_rate
+    /// Quotas to set: producer_byte_rate, consumer_byte_rate, request_percentage, controller_mutation_rate or, for IP
+    /// addresses, connection_creation_rate
     #[arg(required = true, value_name = "NAME=VALUE", value_parser = parse_limit)]
     limits: Vec<(String, f64)>,
-    /// Ask whether it could be done, change nothing
+    /// Validate the change without applying it
     #[arg(long)]
     dry_run: bool,
     #[command(flatten)]
@@ -26,15 +26,15 @@ pub struct SetArgs {
     output: Output,
 }
 
-/// Take quotas away
+/// Remove quotas
 #[derive(Debug, clap::Args)]
 pub struct UnsetArgs {
     #[command(flatten)]
     entity: Entity,
-    /// Names of quotas
+    /// Quotas to remove
     #[arg(required = true, value_name = "NAME")]
     names: Vec<String>,
-    /// Ask whether it could be done, change nothing
+    /// Validate the change without applying it
     #[arg(long)]
     dry_run: bool,
     #[command(flatten)]
@@ -57,7 +57,7 @@ impl UnsetArgs {
     }
 }
 
-/// Reads `NAME=VALUE`; rates of bytes may be written as sizes.
+/// Parses `NAME=VALUE`. A byte rate may be written as a size, such as `1MiB`.
 fn parse_limit(text: &str) -> Result<(String, f64), String> {
     let (name, value) = crate::configs::parse_pair(text)?;
     let number = value.parse().ok().filter(|n: &f64| n.is_finite());
@@ -79,11 +79,11 @@ fn apply(
     let (who, names) = (shown(&parts), changes.iter().map(|(name, _)| name.as_str()).collect::<Vec<_>>().join(", "));
     let mut actions = Actions::new(output, "alter", "quota", dry_run)?;
     let result = connect.run(|cluster| async move { quotas::alter(&cluster, &parts, &changes, dry_run).await });
-    let hint = "`logbus quotas set --help` lists the quotas there are";
+    let hint = "`logbus quotas set --help` lists the quota names";
     result.map_err(|e: CliError| if e.has_hint() { e } else { e.with_hint(hint) })?;
     let verb = if dry_run { "would change" } else { "changed" };
     actions.did(&who, &format!("{verb} {names} of {who}"))?;
-    actions.finish("leave out --dry-run to change")
+    actions.finish("leave out --dry-run to apply the change")
 }
 
 #[cfg(test)]
@@ -91,7 +91,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_limit_is_a_number_and_a_rate_of_bytes_may_be_a_size() {
+    fn parses_numbers_and_sizes_for_byte_rates() {
         assert_eq!(parse_limit("producer_byte_rate=1048576"), Ok(("producer_byte_rate".into(), 1_048_576.0)));
         assert_eq!(parse_limit("consumer_byte_rate=1MiB"), Ok(("consumer_byte_rate".into(), 1_048_576.0)));
         assert_eq!(parse_limit("request_percentage=12.5"), Ok(("request_percentage".into(), 12.5)));

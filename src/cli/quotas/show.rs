@@ -8,7 +8,7 @@ use crate::table::Table;
 use logbus_model::SortRows as _;
 use logbus_ops::quotas::{self, EntityType, Filter, Part, Quotas};
 
-/// List quotas and who they are for
+/// List client quotas
 #[derive(Debug, clap::Args)]
 pub struct ListArgs {
     #[command(flatten)]
@@ -17,7 +17,7 @@ pub struct ListArgs {
     output: Listing,
 }
 
-/// Show the quotas of one user, client or address
+/// Show the quotas of a user, client ID or IP address
 #[derive(Debug, clap::Args)]
 pub struct DescribeArgs {
     #[command(flatten)]
@@ -50,8 +50,8 @@ impl DescribeArgs {
         let found = self.connect.run(|cluster| async move { quotas::describe(&cluster, &filters, true).await })?;
         if found.is_empty() {
             let entity = shown(&self.entity.parts());
-            return Err(CliError::failed(format!("{entity} has no quota of its own"))
-                .with_hint("`logbus quotas list` shows the quotas there are"));
+            return Err(CliError::failed(format!("no quota is set for {entity}"))
+                .with_hint("`logbus quotas list` lists all quotas"));
         }
         print(self.output, found)
     }
@@ -59,7 +59,7 @@ impl DescribeArgs {
 
 fn print(output: Listing, mut all: Vec<Quotas>) -> Result<Exit, CliError> {
     if all.is_empty() && output.is_table() {
-        note!("there are no quotas; `logbus quotas set --user NAME producer_byte_rate=BYTES` makes one");
+        note!("no quotas are set; `logbus quotas set --user NAME producer_byte_rate=BYTES` sets one");
         return Ok(Exit::Done);
     }
     all.iter_mut().for_each(|quotas| quotas.values.sort_rows_by(|a, b| a.name.cmp(&b.name)));

@@ -7,33 +7,34 @@ use crate::error::{CliError, Exit};
 use crate::output::Output;
 use logbus_cli_common::terminal::cell;
 use logbus_client::{At, ClientError, Cluster};
+use logbus_model::plural;
 use logbus_model::{ErrorCode, TimestampMs};
 use logbus_ops::Result;
 use logbus_ops::transactions::{self, AbortSpec, Described, Owner};
 
-/// End an open transaction; shows it, needs --yes to change anything
+/// Abort an open transaction (dry run without --yes)
 ///
-/// A transaction that hangs is named by its partition and the offset at which it begins. One that its coordinator knows is
-/// named by its transactional id: it ends as if a new producer with that id began, and whoever holds the id is fenced.
+/// Identify a hanging transaction by its partition and start offset. Identify a transaction that its coordinator tracks
+/// by its transactional ID: it ends as if a new producer had started with that ID, and the current producer is fenced.
 #[derive(Debug, clap::Args)]
 pub struct Args {
-    /// A transactional id, or TOPIC:PARTITION with --start-offset
+    /// Transactional ID, or TOPIC:PARTITION with --start-offset
     #[arg(
         value_name = "ID|TOPIC:PARTITION",
         required_unless_present = "transactional_id",
         conflicts_with = "transactional_id"
     )]
     transaction: Option<String>,
-    /// Where the transaction begins in the partition
+    /// First offset of the transaction in the partition
     #[arg(long, value_name = "OFFSET", requires = "transaction", conflicts_with = "transactional_id")]
     start_offset: Option<i64>,
-    /// The transactional id; use this form for an id that looks like TOPIC:PARTITION
+    /// Transactional ID; use this flag for an ID that looks like TOPIC:PARTITION
     #[arg(long, value_name = "ID")]
     transactional_id: Option<String>,
-    /// End it; without it, show what would be ended
+    /// Apply the change; without this flag, only show it
     #[arg(short, long, alias = "execute")]
     yes: bool,
-    /// Show what would be ended, as without --yes
+    /// Only show the change (the default)
     #[arg(long, conflicts_with = "yes")]
     dry_run: bool,
     #[command(flatten)]
@@ -43,7 +44,7 @@ pub struct Args {
 }
 
 fn parse_partition(text: &str) -> Result<(String, i32), String> {
-    let wrong = || format!("`{text}` is not TOPIC:PARTITION");
+    let wrong = || format!("expected TOPIC:PARTITION, got `{text}`");
     let (topic, partition) = text.rsplit_once(':').ok_or_else(wrong)?;
     Ok((topic.to_owned(), partition.parse().map_err(|_| wrong())?))
 }
@@ -56,14 +57,14 @@ enum Target {
 }
 
 impl Target {
-    /// Interprets the positional argument. A forgotten `--start-offset` must not turn a partition into an id.
+    /// Parses the positional argument. A forgotten `--start-offset` must not turn a partition into a transactional ID.
     fn parse(word: &str, start_offset: Option<i64>) -> Result<Target, CliError> {
         match (parse_partition(word), start_offset) {
             (Ok(at), Some(start_offset)) => Ok(Target::Partition { at, start_offset }),
             (Err(error), Some(_)) => Err(CliError::usage(error)),
             (Ok(_), None) => {
-                Err(CliError::usage(format!("aborting a transaction in partition {word} needs --start-offset"))
-                    .with_hint("if this is a transactional id, pass it as --transactional-id"))
+                Err(CliError::usage(format!("aborting a transaction in partition {word} requires --start-offset"))
+                    .with_hint("if this is a transactional ID, pass it as --transactional-id"))
             }
             (Err(_), None) => Ok(Target::Id(word.to_owned())),
         }
@@ -90,20 +91,20 @@ impl Args {
         });
         let Outcome { summary, consequences } = said.map_err(|error| match error.has_hint() {
             true => error,
-            false => error.with_hint("`logbus producers list TOPIC` shows where open transactions begin"),
+            false => error.with_hint("`logbus producers list TOPIC` shows the start offsets of open transactions"),
         })?;
         actions.did(&name, &summary)?;
         for line in consequences {
             if self.output.is_table() { actions.say(&line)? } else { note!("warning: {}", cell(&line)) }
         }
-        actions.finish("add --yes to end it")
+        actions.finish("add --yes to abort the transaction")
     }
 }
 
-/// Partitions that are named before the rest is only counted.
+/// Maximum number of partitions listed by name. The rest are only counted.
 const NAMED: usize = 3;
 
-/// What was done or would be done, and what it costs.
+/// Summary of an abort or its dry run, and its consequences.
 struct Outcome {
     summary: String,
     consequences: Vec<String>,
@@ -116,8 +117,8 @@ async fn by_id(cluster: &Cluster, id: &str, yes: bool) -> Result<Outcome> {
     if yes {
         transactions::terminate(cluster, id).await?;
     }
-    let verb = if yes { "ended" } else { "would end" };
-    Ok(Outcome { summary: format!("{verb} {of} in {} partitions", t.partitions.len()), consequences })
+    let verb = if yes { "terminated" } else { "would terminate" };
+    Ok(Outcome { summary: format!("{verb} {of} in {}", plural(t.partitions.len(), "partition")), consequences })
 }
 
 async fn in_partition(cluster: &Cluster, at: (String, i32), start: i64, yes: bool) -> Result<Outcome> {
@@ -125,10 +126,10 @@ async fn in_partition(cluster: &Cluster, at: (String, i32), start: i64, yes: boo
     let mut found = transactions::describe_producers(cluster, std::slice::from_ref(&at), None).await?;
     let producers = found.remove(&at).unwrap_or(Ok(Vec::new())).map_err(|refusal| refusal.about(&name))?;
     let Some(p) = producers.into_iter().find(|p| p.transaction_start == Some(start)) else {
-        let message = Some(format!("no open transaction begins at offset {start}"));
+        let message = Some(format!("no open transaction starts at offset {start}"));
         return Err(ClientError::refused(name, ErrorCode::InvalidTxnState, message).into());
     };
-    let of = format!("the transaction of producer {} from offset {start} on in {name}", p.producer_id);
+    let of = format!("the transaction of producer {} starting at offset {start} in {name}", p.producer_id);
     // An abort needs only the partition leader, so it must still work while a coordinator is down.
     let owner = transactions::owner(cluster, &at, &p).await.ok();
     let consequences = partition_consequences(owner.as_ref(), &at);
@@ -146,7 +147,7 @@ async fn in_partition(cluster: &Cluster, at: (String, i32), start: i64, yes: boo
     Ok(Outcome { summary: format!("aborted {of}"), consequences })
 }
 
-/// Describes what ending the transaction of a transactional id costs its producer.
+/// Describes the consequences for the producer of terminating its transaction by transactional ID.
 fn consequences(t: &Described, now_ms: i64) -> Vec<String> {
     let mut lines = Vec::new();
     match t.state.as_str() {
@@ -158,12 +159,14 @@ fn consequences(t: &Described, now_ms: i64) -> Vec<String> {
             if t.partitions.len() > NAMED {
                 partitions.push_str(&format!(" and {} more", t.partitions.len() - NAMED));
             }
-            lines.push(format!("Its coordinator tracks it: open for {age}, with a timeout of {timeout}."));
+            lines
+                .push(format!("The coordinator tracks this transaction: open for {age}, with a timeout of {timeout}."));
             lines.push(format!("The producer loses all records of this transaction, in {partitions}."));
-            lines.push("A Flink sink does not write checkpointed records again: they are lost for good.".to_owned());
+            lines.push("A Flink sink does not rewrite checkpointed records, so they are lost permanently.".to_owned());
         }
         "PrepareCommit" | "PrepareAbort" | "PrepareEpochFence" => {
-            lines.push("The coordinator is already ending it, and the outcome does not change.".to_owned());
+            lines
+                .push("The coordinator is already completing the transaction; the outcome does not change.".to_owned());
         }
         _ => lines.push("No transaction was open at the time of the check.".to_owned()),
     }
@@ -171,18 +174,18 @@ fn consequences(t: &Described, now_ms: i64) -> Vec<String> {
     lines
 }
 
-/// Describes what an abort marker in one partition costs. `owner` is `None` if it could not be looked up.
+/// Describes the consequences of writing an abort marker to one partition. `owner` is `None` if the lookup failed.
 fn partition_consequences(owner: Option<&Owner>, (topic, partition): &At) -> Vec<String> {
     let loss = format!("The producer loses the records of this transaction in {topic}-{partition}.");
-    let partial = "If it commits, the commit succeeds without them, and it gets no error.".to_owned();
+    let partial = "If the producer commits, the commit succeeds without them and reports no error.".to_owned();
     match owner {
-        Some(Owner::Hanging) => vec!["It is hanging: no coordinator will end it.".to_owned(), loss],
-        Some(Owner::Ended) => vec!["It has just ended by itself.".to_owned()],
+        Some(Owner::Hanging) => vec!["The transaction is hanging: no coordinator will complete it.".to_owned(), loss],
+        Some(Owner::Ended) => vec!["The transaction has just completed.".to_owned()],
         Some(Owner::Coordinator(t)) => {
-            vec![format!("It is not hanging: transaction {} is {}.", t.transactional_id, t.state), loss, partial]
+            vec![format!("The transaction is not hanging: {} is {}.", t.transactional_id, t.state), loss, partial]
         }
         Some(Owner::Unknown(_)) | None => {
-            vec!["It may still be running: its state is unknown.".to_owned(), loss, partial]
+            vec!["The transaction may still be running: its state is unknown.".to_owned(), loss, partial]
         }
     }
 }
@@ -192,7 +195,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_word_is_a_transactional_id_unless_it_names_a_partition() {
+    fn parses_a_transactional_id_or_a_partition() {
         let parse = |word, start_offset| Target::parse(word, start_offset).map_err(|error| error.exit());
         assert_eq!(parse("billing:eu", None), Ok(Target::Id("billing:eu".into())));
         assert_eq!(parse("orders:3", Some(7)), Ok(Target::Partition { at: ("orders".into(), 3), start_offset: 7 }));

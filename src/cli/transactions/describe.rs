@@ -9,10 +9,10 @@ use crate::table::Table;
 use logbus_model::TimestampMs;
 use logbus_ops::transactions::{self, Described};
 
-/// Show the state of transactional ids and the partitions they write to
+/// Show the state and partitions of transactions
 #[derive(Debug, clap::Args)]
 pub struct Args {
-    /// Transactional ids
+    /// Transactional IDs
     #[arg(required = true, value_name = "ID")]
     ids: Vec<String>,
     #[command(flatten)]
@@ -38,7 +38,7 @@ impl Args {
                     let error = if error.has_hint() {
                         error
                     } else {
-                        error.with_hint("`logbus transactions list` shows those there are")
+                        error.with_hint("`logbus transactions list` lists the transactional IDs")
                     };
                     error.print();
                 }

@@ -8,19 +8,20 @@ use crate::error::{CliError, Exit};
 use crate::output::{Listing, say};
 use crate::style::Style;
 use crate::table::Table;
+use logbus_model::plural;
 use logbus_model::{SuggestedCommand, TimestampMs};
 use logbus_ops::transactions::{self, Hanging, Search};
 
-/// Find transactions that no coordinator will end
+/// Find hanging transactions, which no coordinator will complete
 #[derive(Debug, clap::Args)]
 pub struct Args {
-    /// Only in these topics; in all without it
+    /// Only search this topic (repeatable) [default: all topics]
     #[arg(long = "topic", value_name = "TOPIC")]
     topics: Vec<String>,
-    /// Only in the replicas of this broker
+    /// Only search the replicas on this broker
     #[arg(long, value_name = "ID")]
     broker: Option<i32>,
-    /// How long a transaction may be open, as the longest transaction.timeout.ms of the producers
+    /// Only report transactions open longer than this; use the producers' largest transaction.timeout.ms
     #[arg(long, value_name = "TIME", default_value = "15m", value_parser = display::parse_duration)]
     older_than: Duration,
     #[command(flatten)]
@@ -45,15 +46,15 @@ impl Args {
         })?;
         let Search { found, untold } = found;
         let silent = untold.first().map(|((topic, partition), refusal)| {
-            let (searched, silent) = (searched - untold.len(), untold.len());
-            let what = format!("{searched} partitions were searched, {silent} do not tell: {topic}-{partition}");
+            let (searched, silent) = (plural(searched - untold.len(), "partition"), untold.len());
+            let what = format!("searched {searched}, but could not search {silent}, including {topic}-{partition}");
             CliError::from(refusal.clone().about(what)).with_exit(Exit::Partly)
         });
         if self.output.is_table() && found.is_empty() {
             if let Some(silent) = silent {
                 return Err(silent);
             }
-            say(&format!("No transaction hangs in {searched} partitions.\n"))?;
+            say(&format!("No hanging transactions found in {}.\n", plural(searched, "partition")))?;
             return Ok(Exit::Done);
         }
         let names = || found.iter().map(|h| format!("{}:{}", h.topic, h.partition)).collect();

@@ -10,16 +10,16 @@ use crate::table::Table;
 use logbus_model::SortRows as _;
 use logbus_ops::transactions::{self, ListFilter, Told};
 
-/// List transactional ids with their state
+/// List transactional IDs and their states
 #[derive(Debug, clap::Args)]
 pub struct Args {
-    /// Only those in these states: Ongoing, PrepareCommit, CompleteAbort, …
+    /// Only show these states, such as Ongoing, PrepareCommit or CompleteAbort
     #[arg(long = "state", value_name = "STATE", value_delimiter = ',')]
     states: Vec<String>,
-    /// Only those whose transaction is open for longer than this
+    /// Only show transactions that have been open longer than this
     #[arg(long, value_name = "TIME", value_parser = display::parse_duration)]
     longer_than: Option<Duration>,
-    /// List only transactional ids that match this regular expression (RE2 syntax)
+    /// Only show transactional IDs that match this regular expression (RE2 syntax)
     #[arg(long, value_name = "REGEX")]
     pattern: Option<String>,
     #[command(flatten)]
@@ -57,7 +57,7 @@ impl Args {
             table
         })?;
         for (broker, error) in &silent {
-            CliError::failed(format!("transactions of broker {broker} are missing: {error}")).print();
+            CliError::failed(format!("cannot list the transactions of broker {broker}: {error}")).print();
         }
         Ok(if silent.is_empty() { Exit::Done } else { Exit::Partly })
     }

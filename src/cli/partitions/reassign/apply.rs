@@ -8,12 +8,14 @@ use crate::output::{Output, say};
 use crate::partitions::carry_out::{self, Carrying};
 use logbus_ops::reassign::apply;
 
-/// Move replicas as a plan says. What is there already is left alone, so that a plan can be applied again
+/// Execute a reassignment plan
+///
+/// Partitions that already match the plan are skipped, so it is safe to apply a plan again.
 #[derive(Debug, clap::Args)]
 pub struct Args {
-    /// A plan, from `plan --out`, from Kafka's tool, or a way back
+    /// Plan from `plan --out` or kafka-reassign-partitions, or an undo file
     plan: PathBuf,
-    /// Show what would be moved, change nothing
+    /// Show the plan without executing it
     #[arg(long)]
     dry_run: bool,
     #[command(flatten)]
@@ -32,7 +34,7 @@ impl Args {
         if self.dry_run {
             carry_out::show(&plan, &self.output)?;
             if !plan.moves.is_empty() && self.output.is_table() {
-                say("Nothing was changed: leave out --dry-run to move.\n")?;
+                say("Nothing was changed: leave out --dry-run to start the reassignment.\n")?;
             }
             return Ok(Exit::Done);
         }

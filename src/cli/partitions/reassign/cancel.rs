@@ -10,18 +10,20 @@ use crate::partitions::carry_out;
 use logbus_client::At;
 use logbus_ops::reassign::{apply, name, requests};
 
-/// Stop moves: replicas stay where they were, and the throttle is taken off
+/// Cancel reassignments (dry run without --yes)
+///
+/// The partitions keep their original replicas, and the throttle is removed.
 #[derive(Debug, clap::Args)]
 pub struct Args {
-    /// Only the partitions of this plan, or of a way back, which also knows the limits from before; everything without it
+    /// Only cancel the partitions in this plan or undo file; an undo file also restores earlier throttles
     plan: Option<PathBuf>,
-    /// Only this partition; may be repeated
+    /// Only cancel this partition (repeatable)
     #[arg(long = "partition", value_name = "TOPIC:PARTITION", value_parser = parse_partition, conflicts_with = "plan")]
     partitions: Vec<At>,
-    /// Stop them; without it, show what would be stopped
+    /// Apply the change; without this flag, only show it
     #[arg(short, long, alias = "execute")]
     yes: bool,
-    /// Show what would be stopped, as without --yes
+    /// Only show the change (the default)
     #[arg(long, conflicts_with = "yes")]
     dry_run: bool,
     #[command(flatten)]
@@ -30,7 +32,7 @@ pub struct Args {
 
 fn parse_partition(text: &str) -> Result<At, String> {
     let at = text.rsplit_once(':').and_then(|(topic, partition)| Some((topic.to_owned(), partition.parse().ok()?)));
-    at.ok_or_else(|| format!("`{text}` is not TOPIC:PARTITION"))
+    at.ok_or_else(|| format!("expected TOPIC:PARTITION, got `{text}`"))
 }
 
 impl Args {
@@ -42,10 +44,13 @@ impl Args {
         if !self.yes {
             let moving = self.connect.run(|cluster| async move { requests::moving(&cluster, only.as_ref()).await })?;
             for at in moving.keys() {
-                say(&format!("would stop {}\n", name(at)))?;
+                say(&format!("would cancel the reassignment of {}\n", name(at)))?;
             }
-            let rest =
-                if moving.is_empty() { "Nothing is moving.\n" } else { "Nothing was changed: add --yes to stop.\n" };
+            let rest = if moving.is_empty() {
+                "No reassignment is in progress.\n"
+            } else {
+                "Nothing was changed: add --yes to cancel.\n"
+            };
             say(rest)?;
             return Ok(Exit::Done);
         }
@@ -53,10 +58,10 @@ impl Args {
             .connect
             .run(|cluster| async move { apply::cancel(&cluster, only.as_ref(), standing.as_ref()).await })?;
         for at in &stopped {
-            say(&format!("stopped {}\n", name(at)))?;
+            say(&format!("cancelled the reassignment of {}\n", name(at)))?;
         }
         if stopped.is_empty() {
-            say("Nothing is moving.\n")?;
+            say("No reassignment is in progress.\n")?;
         }
         carry_out::say_cleared(&cleared);
         Ok(Exit::Done)

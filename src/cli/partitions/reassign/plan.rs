@@ -15,35 +15,36 @@ use logbus_ops::reassign::requests::LogDirs;
 use logbus_ops::reassign::{Layout, Plan, apply, balance, file, gather, plan};
 use logbus_ops::{OpsError, Result as OpsResult};
 
-/// Show which replicas would move, and write it down; moves nothing. Ends with 5 when something has to move
+/// Generate a reassignment plan (exit code 5 if replicas need to move)
 #[derive(Debug, clap::Args)]
 #[command(group = ArgGroup::new("goal").required(true))]
 pub struct Args {
-    /// Take everything off a broker
+    /// Move all replicas off this broker
     #[arg(long, value_name = "ID", group = "goal")]
     drain: Option<i32>,
-    /// Put one broker in the place of another
+    /// Move all replicas of broker OLD to broker NEW
     #[arg(long, value_name = "OLD:NEW", value_parser = pair, group = "goal")]
     replace: Option<(i32, i32)>,
-    /// Even out replicas and bytes over all brokers
+    /// Balance replicas and disk usage across brokers
     #[arg(long, group = "goal")]
     balance: bool,
-    /// With --balance: also balance preferred leaders. `brokers rebalance --leaders` does only that, without copying data
+    /// With --balance, also balance preferred leaders (`brokers rebalance --leaders` does only that, and copies no
+    /// data)
     #[arg(long, requires = "balance")]
     leaders: bool,
-    /// Bring everything onto these brokers, evenly
+    /// Spread all replicas evenly over these brokers
     #[arg(long, value_name = "ID,…", value_delimiter = ',', group = "goal")]
     onto: Vec<i32>,
-    /// Give every partition so many replicas; needs --topic
+    /// Change the replication factor; requires --topic
     #[arg(long, value_name = "N", group = "goal", requires = "topics", value_parser = clap::value_parser!(u16).range(1..))]
     replication_factor: Option<u16>,
-    /// What a plan would still have to move
+    /// Plan the remaining moves of an existing plan
     #[arg(long, value_name = "PLAN", group = "goal", conflicts_with = "topics")]
     from: Option<PathBuf>,
-    /// Only this topic; may be repeated
+    /// Only this topic (repeatable)
     #[arg(long = "topic", value_name = "TOPIC")]
     topics: Vec<String>,
-    /// Write the plan to a file, in the JSON of Kafka's tool; `-` is stdout
+    /// Write the plan to a file, as kafka-reassign-partitions JSON, or `-` for stdout
     #[arg(long, value_name = "FILE")]
     out: Option<PathBuf>,
     #[command(flatten)]
@@ -52,12 +53,12 @@ pub struct Args {
     output: Output,
 }
 
-/// How far from the mean a broker's bytes may be, unless the operator says: 10 %.
+/// Allowed deviation of a broker's disk usage from the mean: 10%.
 const TOLERANCE: f64 = 0.1;
 
 fn pair(text: &str) -> Result<(i32, i32), String> {
     let ids = text.split_once(':').and_then(|(old, new)| Some((old.parse().ok()?, new.parse().ok()?)));
-    ids.ok_or_else(|| format!("`{text}` is not OLD:NEW, two broker ids"))
+    ids.ok_or_else(|| format!("expected two broker IDs as OLD:NEW, got `{text}`"))
 }
 
 impl Args {
@@ -100,7 +101,9 @@ impl Args {
             (.., Some(factor)) => plan::replication_factor(layout, usize::from(factor))?,
             _ if self.leaders => even_leaders(layout, &balance::rebalance(layout, TOLERANCE)),
             _ if self.balance => balance::rebalance(layout, TOLERANCE),
-            _ if self.onto.is_empty() => return Err(OpsError::Invalid("say what the plan is for".to_owned())),
+            _ if self.onto.is_empty() => {
+                return Err(OpsError::Invalid("specify a goal, such as --drain, --balance or --onto".to_owned()));
+            }
             _ => balance::onto(layout, &self.onto.iter().copied().collect())?,
         })
     }

@@ -19,16 +19,16 @@ use logbus_ops::reassign::prior_throttles::PriorThrottles;
 use logbus_ops::reassign::progress::{self, PartitionProgress, Progress};
 use logbus_ops::reassign::throttle::Limits;
 
-/// Show how far moves are, in bytes; take the throttle off when they are done
+/// Show reassignment progress, and remove the throttle when finished
 #[derive(Debug, clap::Args)]
 pub struct Args {
-    /// The way back of a throttled move: limits that stood before it stand again at the end
-    #[arg(value_name = "UNDO")]
+    /// Undo file of a throttled reassignment, used to restore the earlier throttles when it finishes
+    #[arg(value_name = "UNDO_FILE")]
     undo: Option<PathBuf>,
-    /// How long to measure the rate; throttled copies come in bursts
+    /// How long to measure the transfer rate; throttled replication is bursty
     #[arg(long, value_name = "TIME", default_value = "3s", value_parser = display::parse_duration)]
     sample: Duration,
-    /// Leave the throttle as it is
+    /// Do not remove the throttle
     #[arg(long)]
     keep_throttle: bool,
     #[command(flatten)]
@@ -66,14 +66,14 @@ impl Args {
         };
         carry_out::say_cleared(&cleared);
         if progress.partitions.is_empty() && self.output.is_table() {
-            say("Nothing is moving.\n")?;
+            say("No reassignment is in progress.\n")?;
             return Ok(Exit::Done);
         }
         let names = || progress.partitions.iter().map(|p| format!("{}-{}", p.topic, p.partition)).collect();
         self.output.show("reassignments", &shown, names, |_, style| table(&progress, style))?;
         if self.output.is_table() {
             let time =
-                left.map_or_else(|| "no end in sight".to_owned(), |left| format!("{} left", display::duration(left)));
+                left.map_or_else(|| "time left unknown".to_owned(), |left| format!("{} left", display::duration(left)));
             let bytes = |n: u64| display::size(i64::try_from(n).unwrap_or(i64::MAX));
             let (done, total) = (bytes(shown.done_bytes), bytes(shown.total_bytes));
             say(&format!("{done} of {total}, {}/s, {time}\n", display::size(rate as i64)))?;
