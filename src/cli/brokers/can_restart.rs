@@ -5,8 +5,7 @@ use crate::display;
 use crate::error::{CliError, Exit};
 use crate::output::Listing;
 use crate::table::Table;
-use logbus_model::SuggestedCommand;
-use logbus_model::plural;
+use logbus_model::{SuggestedCommand, plural};
 use logbus_ops::restart::{self, Reason, Verdict};
 
 /// Check whether a broker can be restarted safely (exit code 5 if not)

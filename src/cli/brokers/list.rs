@@ -7,8 +7,7 @@ use crate::output::Listing;
 use crate::partial_answer::PartialAnswer;
 use crate::style::Style;
 use crate::table::Table;
-use logbus_model::address;
-use logbus_model::plural;
+use logbus_model::{address, plural};
 use logbus_ops::brokers::{self, BrokerSummary, ClusterSummary};
 
 /// List brokers with their leader and replica counts

@@ -7,8 +7,7 @@ use crate::connect::{Connect, Controllers, block_on};
 use crate::error::{CliError, Exit};
 use crate::output::Output;
 use logbus_client::Properties;
-use logbus_model::Uuid;
-use logbus_model::plural;
+use logbus_model::{Uuid, plural};
 use logbus_ops::cluster::{Side, unregister};
 use logbus_ops::quorum;
 

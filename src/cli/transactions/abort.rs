@@ -7,8 +7,7 @@ use crate::error::{CliError, Exit};
 use crate::output::Output;
 use logbus_cli_common::terminal::cell;
 use logbus_client::{At, ClientError, Cluster};
-use logbus_model::plural;
-use logbus_model::{ErrorCode, TimestampMs};
+use logbus_model::{ErrorCode, TimestampMs, plural};
 use logbus_ops::Result;
 use logbus_ops::transactions::{self, AbortSpec, Described, Owner};
 

@@ -8,8 +8,7 @@ use crate::error::{CliError, Exit};
 use crate::output::{Listing, say};
 use crate::style::Style;
 use crate::table::Table;
-use logbus_model::plural;
-use logbus_model::{SuggestedCommand, TimestampMs};
+use logbus_model::{SuggestedCommand, TimestampMs, plural};
 use logbus_ops::transactions::{self, Hanging, Search};
 
 /// Find hanging transactions, which no coordinator will complete
