@@ -1,7 +1,8 @@
-//! The group-commit rate of a disk: what a log that syncs before it acknowledges can reach at most.
+//! Measures the group commit rate of a disk, which is the upper bound for a log that syncs before it acknowledges.
 //!
-//! A number of appenders each write 1 KiB at the end of one file and wait until it is synced. One of them leads: it
-//! syncs what all have written so far, and the others follow. No protocol, no sockets. Prints one JSON object.
+//! Each appender writes 1 KiB to the end of a shared file and waits until the write is synced. One appender becomes the
+//! leader and syncs everything written so far, while the others wait. There is no protocol and no network I/O. Prints
+//! one JSON object.
 //!
 //!     group_commit DIR APPENDERS SECONDS
 
@@ -19,7 +20,7 @@ const RECORD: [u8; 1024] = [b'x'; 1024];
 struct State {
     appended: u64,
     synced: u64,
-    /// Somebody is in fdatasync.
+    /// Whether an appender is in fdatasync.
     led: bool,
 }
 
@@ -34,8 +35,8 @@ impl Journal {
         let mut state = self.state.lock().expect("no appender panics");
         let at = state.appended;
         state.appended += 1;
-        // Under the lock, as a log appends: its offsets are the order of the file.
-        self.file.write_at(&RECORD, at * RECORD.len() as u64).expect("the disk takes it");
+        // Write under the lock, as a log does, so that offset order matches file order.
+        self.file.write_at(&RECORD, at * RECORD.len() as u64).expect("the write should succeed");
         while state.synced <= at {
             if state.led {
                 state = self.moved.wait(state).expect("no appender panics");
@@ -44,7 +45,7 @@ impl Journal {
             state.led = true;
             let covered = state.appended;
             drop(state);
-            self.file.sync_data().expect("the disk takes it");
+            self.file.sync_data().expect("the sync should succeed");
             state = self.state.lock().expect("no appender panics");
             state.led = false;
             state.synced = covered;
@@ -54,7 +55,7 @@ impl Journal {
 }
 
 fn main() {
-    // Cargo adds a flag of its own when it runs a bench target.
+    // Cargo passes an extra flag when it runs a bench target.
     let args: Vec<String> = std::env::args().skip(1).filter(|arg| !arg.starts_with("--")).collect();
     let [directory, appenders, seconds] = &args[..] else {
         eprintln!("usage: group_commit DIR APPENDERS SECONDS");

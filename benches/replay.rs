@@ -1,8 +1,9 @@
-//! A fixed replay of requests through the broker's request path, without sockets, to be counted by callgrind.
+//! Replays a fixed set of requests through the broker's request path, without sockets, so that callgrind can count
+//! instructions.
 //!
-//! `bench/instructions.py` runs it under valgrind. Every call of [`replayed`] is one measurement: callgrind collects
-//! inside that function only and writes one dump after each call, and a line on stdout says what the dump holds. Each
-//! kind is replayed at two sizes, so that the difference is what the requests cost and nothing else.
+//! `bench/instructions.py` runs this under valgrind. Each call of [`replayed`] is one measurement: callgrind collects
+//! only inside that function and writes a dump after each call, and a line on stdout identifies the dump. Each kind of
+//! request is replayed at two sizes, so the difference is the cost of the requests alone.
 
 #![allow(clippy::expect_used, missing_docs)]
 
@@ -30,7 +31,7 @@ use logbus::wire::messages::metadata::{MetadataRequest, MetadataRequestTopic};
 use logbus::wire::messages::produce::{PartitionProduceData, ProduceRequest, TopicProduceData};
 use logbus::wire::schema::{Message as _, Request};
 
-/// Requests of the smaller replay of a kind; the larger has twice as many.
+/// Number of requests in the smaller replay. The larger one has twice as many.
 const FEW: usize = 100;
 const VALUE_BYTES: usize = 1000;
 const PARTITIONS: i32 = 16;
@@ -57,7 +58,7 @@ async fn run(directory: &Path) {
         ("metadata", metadata(), is_not_empty),
     ];
     for (kind, frame, check) in kinds {
-        // What happens once (the first segment, the first answer of its kind) happens in the first replay.
+        // The first replay is a warm-up. It absorbs one-time costs, such as creating the first segment.
         for count in [10, FEW, 2 * FEW] {
             let answer = replayed(&mut session, own_copies(&frame, count));
             check(&answer, kind);
@@ -67,8 +68,7 @@ async fn run(directory: &Path) {
     server.stop().await;
 }
 
-/// The requests one after another, each answered before the next; gives the last answer. Callgrind finds this function
-/// by its name.
+/// Dispatches the requests one at a time and returns the last response. Callgrind finds this function by name.
 #[inline(never)]
 fn replayed(session: &mut Session, frames: Vec<Bytes>) -> Response {
     let mut last = None;
@@ -78,13 +78,14 @@ fn replayed(session: &mut Session, frames: Vec<Bytes>) -> Response {
     last.expect("a replay has requests")
 }
 
-/// The answer, which must be there without waiting: waiting would count what other tasks do.
+/// Returns the response, which must be ready immediately. Waiting would add the instructions of other tasks to the
+/// count.
 fn answer_now(dispatched: Dispatched) -> Response {
     let answer = match dispatched {
         Dispatched::Now(answer) => answer,
         Dispatched::Later(future) => match pin!(future).poll(&mut Context::from_waker(Waker::noop())) {
             Poll::Ready(answer) => answer,
-            Poll::Pending => panic!("a replayed request waits for something"),
+            Poll::Pending => panic!("a replayed request did not complete immediately"),
         },
         Dispatched::First(_) => panic!("a replayed request waits for a coordinator"),
     };
@@ -94,13 +95,13 @@ fn answer_now(dispatched: Dispatched) -> Response {
 fn sent(answer: Answer) -> Response {
     match answer {
         Answer::Send(response) | Answer::Exempt(response) | Answer::Held(Some(response), _) => response,
-        Answer::Nothing | Answer::Held(None, _) => panic!("a replayed request has no answer"),
-        Answer::Close(reason) => panic!("a replayed request was refused: {reason}"),
-        Answer::Last(_) => panic!("a replayed request was taken for a login"),
+        Answer::Nothing | Answer::Held(None, _) => panic!("a replayed request has no response"),
+        Answer::Close(reason) => panic!("a replayed request was rejected: {reason}"),
+        Answer::Last(_) => panic!("a replayed request was handled as an authentication request"),
     }
 }
 
-/// As the network hands them over: every frame in memory of its own.
+/// Copies the frame into separate allocations, as the network layer would deliver it.
 fn own_copies(frame: &Bytes, count: usize) -> Vec<Bytes> {
     (0..count).map(|_| Bytes::copy_from_slice(frame)).collect()
 }
@@ -110,7 +111,7 @@ async fn start(directory: &Path) -> Server {
     properties.set("log.dirs", &directory.join("data").display().to_string());
     properties.set("listeners", "PLAINTEXT://127.0.0.1:0");
     properties.set("logbus.admin.listener", "");
-    let (config, _) = BrokerConfig::from_properties(&properties).expect("valid settings");
+    let (config, _) = BrokerConfig::from_properties(&properties).expect("a valid config");
     format_if_new(&config).expect("a fresh directory");
     Server::start(config).await.expect("a broker")
 }
@@ -160,7 +161,7 @@ fn metadata() -> Bytes {
     framed(&MetadataRequest { topics: Some(vec![topic]), ..MetadataRequest::default() })
 }
 
-/// The request in its newest version, with its header, as it stands after the length prefix.
+/// Encodes the request in its latest version, with the header but without the length prefix.
 fn framed<R: Request>(request: &R) -> Bytes {
     let version = *R::VERSIONS.end();
     let mut out = Vec::new();
@@ -171,16 +172,16 @@ fn framed<R: Request>(request: &R) -> Bytes {
 }
 
 fn decoded<R: Request>(response: &Response) -> R::Response {
-    // A cached answer comes in two pieces: its own header, and the body that it shares.
+    // A cached response has two chunks: its own header and the shared body.
     let bytes = |chunk: &Chunk| match chunk {
         Chunk::Bytes(bytes) => bytes.to_vec(),
-        Chunk::File(_) => panic!("an answer in memory"),
+        Chunk::File(_) => panic!("expected an in-memory response"),
     };
     let whole: Vec<u8> = response.chunks.iter().flat_map(bytes).collect();
     let version = *R::VERSIONS.end();
     let mut input = Reader::new(Bytes::from(whole).slice(4..));
     read_response_header(&mut input, R::KEY, version).expect("a response header");
-    R::Response::read(&mut input, version).expect("an answer that decodes")
+    R::Response::read(&mut input, version).expect("a valid response")
 }
 
 type Check = fn(&Response, &str);
@@ -192,7 +193,7 @@ fn no_produce_error(response: &Response, kind: &str) {
 
 fn has_file_range(response: &Response, kind: &str) {
     let ranges = response.chunks.iter().filter(|chunk| matches!(chunk, Chunk::File(_)));
-    assert!(ranges.map(Chunk::len).sum::<usize>() > 1 << 19, "{kind}: no file range in the answer");
+    assert!(ranges.map(Chunk::len).sum::<usize>() > 1 << 19, "{kind}: no file range in the response");
 }
 
 fn is_not_empty(response: &Response, kind: &str) {

@@ -1,4 +1,4 @@
-//! Elections of leaders.
+//! Leader election endpoints.
 
 use axum::Json;
 use axum::extract::Path;
@@ -14,47 +14,47 @@ use super::{AdminState, Caller};
 use logbus_client::Topics;
 use logbus_ops::elections::{self, Election, ElectionOutcome, ElectionType};
 
-/// How to elect the leader of a partition.
+/// A request to elect the leader of a partition.
 #[derive(Debug, Default, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub(super) struct ElectLeaderRequest {
-    /// Who may become leader.
+    /// The type of election.
     #[serde(default)]
     election_type: Candidates,
-    /// Only ask what it would come to.
+    /// If `true`, reports the expected outcome without running the election.
     #[serde(default)]
     validate_only: bool,
 }
 
-/// How to elect preferred leaders.
+/// A request to elect the preferred leader of every partition.
 #[derive(Debug, Default, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub(super) struct ElectLeadersRequest {
-    /// Only ask what it would come to.
+    /// If `true`, reports the expected outcome without running the elections.
     #[serde(default)]
     validate_only: bool,
 }
 
-/// Who may become leader.
+/// The type of election, which determines the replicas that may become leader.
 #[derive(Clone, Copy, Debug, Default, Deserialize, ToSchema)]
 #[serde(rename_all = "UPPERCASE")]
 pub(super) enum Candidates {
-    /// The first replica, if it is in sync.
+    /// The first assigned replica, if it is in the ISR.
     #[default]
     Preferred,
-    /// Any replica that is alive, where none in sync is left: records may be lost.
+    /// Any live replica, if no in-sync replica is available. Records may be lost.
     Unclean,
 }
 
-/// What an election came to.
+/// The result of a leader election.
 #[derive(Debug, Serialize, ToSchema)]
 pub(super) struct ElectionData {
     cluster_id: String,
     topic_name: String,
     partition_id: i32,
-    /// `ELECTED`, `WOULD_ELECT` (only asked), `NOT_NEEDED` or `REFUSED`.
+    /// `ELECTED`, `WOULD_ELECT` (with `validate_only`), `NOT_NEEDED` or `REFUSED`.
     outcome: &'static str,
-    /// Why it was refused.
+    /// The reason, if the election was refused.
     message: Option<String>,
 }
 
@@ -103,16 +103,18 @@ pub(super) async fn elect_leader(
         Candidates::Preferred => ElectionType::Preferred,
         Candidates::Unclean => ElectionType::Unclean,
     };
-    let about = format!("no election of {topic}-{index}");
+    let about = format!("cannot elect a leader for {topic}-{index}");
     let elections = elect(&state, kind, Some(&[(topic, index)]), body.validate_only).await?;
     let only = elections.into_iter().next();
-    match only.ok_or_else(|| Problem::bad_request("the controller did not say what became of it"))? {
+    match only.ok_or_else(|| Problem::bad_request("the controller returned no result for the partition"))? {
         Election { outcome: ElectionOutcome::Refused(refusal), .. } => Err(refusal.about(about).into()),
         election => Ok(Json(resource(&cluster, &cluster_id, election))),
     }
 }
 
-/// Gives every partition its preferred leader back, and tells of those that did not have it.
+/// Elects the preferred leader of every partition.
+///
+/// The response lists only the partitions that were not already led by their preferred leader.
 #[utoipa::path(post, path = "/v3/clusters/{cluster_id}:elect", tag = "Partition", params(ClusterPath),
     request_body = Option<ElectLeadersRequest>,
     responses((status = 200, body = Collection<ElectionData>), (status = 400, body = ErrorBody),

@@ -1,4 +1,4 @@
-//! Moving where a group stands: the diff first, then the move, then the way back.
+//! Endpoints that preview, apply and undo a reset of a consumer group's offsets.
 
 use std::future::Future;
 
@@ -22,47 +22,47 @@ use logbus_ops::groups::way_back;
 use logbus_ops::workflows::offset_reset::{self, ActiveMembers, OffsetsChanged, OffsetsError};
 use logbus_ops::{OpsError, times};
 
-/// Where a group shall stand: which partitions, and one of the places.
+/// A request to reset a consumer group's offsets. Specify the partitions and exactly one target.
 #[derive(Debug, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub(super) struct ResetOffsetsRequest {
-    /// The topic; or `all_topics`.
+    /// The topic to reset. Required unless `all_topics` is `true`.
     #[serde(default)]
     topic: Option<String>,
-    /// Some of the topic's partitions; all when left out.
+    /// The partitions of `topic` to reset. Defaults to all partitions.
     #[serde(default)]
     partitions: Option<Vec<i32>>,
-    /// All that the group has committed.
+    /// Resets every partition for which the group has a committed offset.
     #[serde(default)]
     all_topics: bool,
-    /// To the first record kept.
+    /// Resets to the log start offset.
     #[serde(default)]
     to_earliest: bool,
-    /// To the end.
+    /// Resets to the log end offset.
     #[serde(default)]
     to_latest: bool,
-    /// To one offset in every partition.
+    /// Resets every partition to this offset.
     #[serde(default)]
     to_offset: Option<i64>,
-    /// Forward by so many records, back when negative.
+    /// Shifts the committed offsets by this many records. A negative value shifts them back.
     #[serde(default)]
     shift_by: Option<i64>,
-    /// To the first record at or after a time: `2026-11-22T14:00:00Z`, `yesterday 14:00Z`, `-1h`.
+    /// Resets to the first record at or after this time, such as `2026-11-22T14:00:00Z`, `yesterday 14:00Z` or `-1h`.
     #[serde(default)]
     to_datetime: Option<String>,
-    /// To the first record of the last so long: `2h`, `P1DT2H`.
+    /// Resets to the first record at or after this duration before now, such as `2h` or `P1DT2H`.
     #[serde(default)]
     by_duration: Option<String>,
-    /// Only show what would change; `false` moves the group.
+    /// If `true` (the default), only previews the changes. Set to `false` to reset the offsets.
     #[serde(default = "yes")]
     validate_only: bool,
 }
 
-/// Whether to undo.
+/// A request to undo the last offset reset.
 #[derive(Debug, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub(super) struct UndoResetRequest {
-    /// Only show what would change; `false` moves the group.
+    /// If `true` (the default), only previews the changes. Set to `false` to restore the offsets.
     #[serde(default = "yes")]
     validate_only: bool,
 }
@@ -73,36 +73,36 @@ impl Default for UndoResetRequest {
     }
 }
 
-/// What a reset changes, or would change.
+/// The changes that an offset reset made or would make.
 #[derive(Debug, Serialize, ToSchema)]
 pub(super) struct OffsetsResetData {
     cluster_id: String,
     consumer_group_id: String,
-    /// Whether nothing was changed.
+    /// Whether this was only a preview.
     validate_only: bool,
-    /// What stands in the way at present: the members of the group.
+    /// The reason why the reset cannot be applied now: the group has active members.
     blocked_by: Option<String>,
-    /// Where this was posted to takes the change back; null when nothing was changed.
+    /// The URL to POST to in order to undo the reset. Null if nothing changed.
     undo: Option<Relationship>,
-    /// The file on the daemon's machine that the way back was written to.
+    /// The path of the undo file on the admin daemon's host.
     undo_file: Option<String>,
     offsets: Vec<OffsetChange>,
 }
 
-/// What becomes of one partition.
+/// The offset change for one partition.
 #[derive(Debug, Serialize, ToSchema)]
 pub(super) struct OffsetChange {
     topic_name: String,
     partition_id: i32,
-    /// Where the group stands; null where nothing is committed.
+    /// The committed offset. Null if the group has none for this partition.
     current_offset: Option<i64>,
-    /// Where it will stand; null where the commit goes away.
+    /// The offset after the reset. Null if the committed offset is deleted.
     new_offset: Option<i64>,
-    /// Records skipped, or read again when negative.
+    /// The number of records skipped or, if negative, consumed again.
     change: Option<i64>,
-    /// The time of the record found, in RFC 3339, when moved by time.
+    /// The timestamp of the record at the new offset, in RFC 3339 format. Set only for a reset by time.
     timestamp: Option<String>,
-    /// `past-end`, `before-start` or `nothing-that-late` where another place was taken than the one asked for.
+    /// `past-end`, `before-start` or `nothing-that-late` if the new offset differs from the requested target.
     #[schema(value_type = Option<String>)]
     note: Option<Note>,
 }
@@ -140,7 +140,7 @@ impl ResetOffsetsRequest {
         match (&self.topic, self.all_topics, &self.partitions) {
             (Some(topic), false, partitions) => Ok(Scope::Topics(vec![(topic.clone(), partitions.clone())])),
             (None, true, None) => Ok(Scope::Committed),
-            _ => Err(Problem::bad_request("say which partitions: a topic, perhaps with partitions, or all_topics")),
+            _ => Err(Problem::bad_request("specify either topic (optionally with partitions) or all_topics")),
         }
     }
 
@@ -163,13 +163,14 @@ impl ResetOffsetsRequest {
         match (wishes.next(), wishes.next()) {
             (Some(wish), None) => wish.map_err(Problem::bad_request),
             _ => Err(Problem::bad_request(
-                "say where to with one of to_earliest, to_latest, to_offset, shift_by, to_datetime and by_duration",
+                "specify exactly one of to_earliest, to_latest, to_offset, shift_by, to_datetime and by_duration",
             )),
         }
     }
 }
 
-/// Moves a group unless only the diff is wanted, after the way back was written.
+/// Awaits `apply`, which writes the undo file and commits the offsets, unless this is a preview or nothing would
+/// change.
 async fn carry_out(
     state: &AdminState,
     cluster: &Place,
@@ -202,8 +203,9 @@ async fn carry_out(
     Ok(Json(Resource::new("KafkaConsumerGroupOffsetsReset", &place, data)))
 }
 
-/// Moves where a group stands. Shows the diff and changes nothing unless `validate_only` is `false`; a group with members is
-/// not moved.
+/// Resets a consumer group's offsets.
+///
+/// Only previews the changes unless `validate_only` is `false`. The group must have no active members.
 #[utoipa::path(post, path = "/v3/clusters/{cluster_id}/consumer-groups/{consumer_group_id}/offsets:reset",
     tag = "Consumer Group", params(GroupPath), request_body = ResetOffsetsRequest,
     responses((status = 200, body = Resource<OffsetsResetData>), (status = 400, body = ErrorBody),
@@ -223,8 +225,10 @@ pub(super) async fn reset_offsets(
     carry_out(&state, &cluster, path, body.validate_only, offsets, apply).await
 }
 
-/// Puts a group back to where it stood before its last reset from this daemon's machine; an undo is undone the same way.
-/// Shows the diff and changes nothing unless `validate_only` is `false`.
+/// Undoes the last offset reset of a consumer group.
+///
+/// Restores the offsets from before the last reset made on the admin daemon's host. Undoing again reapplies the reset.
+/// Only previews the changes unless `validate_only` is `false`.
 #[utoipa::path(post, path = "/v3/clusters/{cluster_id}/consumer-groups/{consumer_group_id}/offsets:undo-reset",
     tag = "Consumer Group", params(GroupPath), request_body = Option<UndoResetRequest>,
     responses((status = 200, body = Resource<OffsetsResetData>), (status = 400, body = ErrorBody),
@@ -240,9 +244,9 @@ pub(super) async fn undo_reset(
     let group = &path.consumer_group_id;
     // The undo file is shared by all callers, and no broker authorizes reading it.
     state.authorize_describe(ResourceType::Group, group)?;
-    let saved = way_back::last(&state.cluster, group)
-        .await?
-        .ok_or_else(|| Problem::not_found(format!("No reset of group {group} was made from this daemon's machine.")))?;
+    let saved = way_back::last(&state.cluster, group).await?.ok_or_else(|| {
+        Problem::not_found(format!("No offset reset of group {group} is recorded on the admin daemon's host."))
+    })?;
     saved.offsets.iter().try_for_each(|offset| state.authorize_describe(ResourceType::Topic, &offset.topic))?;
     let offsets = saved::diff(&state.cluster, &saved).await?.into_iter().map(OffsetChange::from).collect();
     let apply = offset_reset::restore(&state.cluster, &saved, None);
@@ -260,7 +264,7 @@ mod tests {
     }
 
     #[test]
-    fn a_reset_needs_partitions_and_one_place() {
+    fn reset_requires_partitions_and_exactly_one_target() {
         let topic = Scope::Topics(vec![("t".to_owned(), Some(vec![1]))]);
         assert_eq!(wish(r#"{"topic":"t","partitions":[1],"shift_by":-5}"#), Ok((topic, ResetTo::ShiftBy(-5))));
         assert_eq!(wish(r#"{"all_topics":true,"to_latest":true}"#), Ok((Scope::Committed, ResetTo::Latest)));
@@ -277,7 +281,7 @@ mod tests {
     }
 
     #[test]
-    fn a_wish_with_a_typing_error_is_refused() {
+    fn rejects_unknown_fields() {
         assert!(serde_json::from_str::<ResetOffsetsRequest>(r#"{"topic":"t","to_latset":true}"#).is_err());
     }
 }

@@ -1,4 +1,4 @@
-//! Replicas on their way to other brokers: how far they are, stopping them, and taking everything off a broker.
+//! Endpoints that list and cancel partition reassignments and drain brokers.
 
 use std::collections::BTreeSet;
 
@@ -21,31 +21,32 @@ use logbus_ops::reassign::{Move, Plan, plan};
 use logbus_ops::undo;
 use logbus_ops::workflows::drain::{self, DrainError};
 
-/// A partition whose replicas are being moved.
+/// A partition reassignment in progress.
 #[derive(Debug, Serialize, ToSchema)]
 pub(super) struct ReassignmentData {
     cluster_id: String,
     topic_name: String,
     partition_id: i32,
-    /// Brokers that get a replica.
+    /// The brokers that are receiving a replica.
     adding_replicas: Vec<i32>,
-    /// Brokers that give theirs up at the end.
+    /// The brokers whose replica is removed when the reassignment completes.
     removing_replicas: Vec<i32>,
-    /// Bytes that the new replicas have.
+    /// The number of bytes copied to the new replicas so far.
     done_bytes: u64,
-    /// Bytes that they will have.
+    /// The total number of bytes to copy to the new replicas.
     total_bytes: u64,
     replicas: Relationship,
 }
 
-/// How to take everything off a broker.
+/// A request to move all replicas off a broker.
 #[derive(Debug, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub(super) struct DrainBrokerRequest {
-    /// Only show what would move; `false` begins to move.
+    /// If `true` (the default), only returns the plan. Set to `false` to start the reassignment.
     #[serde(default = "yes")]
     validate_only: bool,
-    /// Bytes a second between brokers; slowed down while other replicas fall behind, and taken off at the end.
+    /// The replication throttle in bytes per second. It is lowered while other replicas fall behind, and removed when
+    /// the reassignment completes.
     #[serde(default)]
     #[schema(minimum = 1)]
     throttle: Option<u64>,
@@ -57,31 +58,32 @@ impl Default for DrainBrokerRequest {
     }
 }
 
-/// What moves, or would move, to take everything off a broker.
+/// The reassignment plan that drains a broker.
 #[derive(Debug, Serialize, ToSchema)]
 pub(super) struct DrainData {
     cluster_id: String,
     broker_id: i32,
-    /// Whether nothing was changed.
+    /// Whether this was only a preview.
     validate_only: bool,
-    /// Replicas to copy.
+    /// The number of replicas to copy.
     replicas_count: usize,
-    /// Bytes to copy.
+    /// The number of bytes to copy.
     total_bytes: u64,
-    /// The file on the daemon's machine with the way back: `logbus partitions reassign apply FILE`.
+    /// The path of the undo file on the admin daemon's host. To undo the drain, run `logbus partitions reassign apply
+    /// FILE`.
     undo_file: Option<String>,
-    /// How far the moves are.
+    /// A link to the progress of the reassignments.
     reassignment: Relationship,
     partitions: Vec<PlannedMove>,
 }
 
-/// A partition that gets other replicas.
+/// The planned reassignment of one partition.
 #[derive(Debug, Serialize, ToSchema)]
 pub(super) struct PlannedMove {
     topic_name: String,
     partition_id: i32,
     current_replicas: Vec<i32>,
-    /// The preferred leader first.
+    /// The target replicas, with the preferred leader first.
     new_replicas: Vec<i32>,
     total_bytes: u64,
 }
@@ -113,7 +115,7 @@ fn resource(cluster: &Place, cluster_id: &str, p: PartitionProgress) -> Resource
     Resource::new("KafkaReassignment", &place.only("reassignment"), data)
 }
 
-/// Every partition whose replicas are being moved.
+/// Lists all partition reassignments in progress.
 #[utoipa::path(get, path = "/v3/clusters/{cluster_id}/topics/-/partitions/-/reassignment", tag = "Partition",
     params(ClusterPath),
     responses((status = 200, body = Collection<ReassignmentData>), (status = 404, body = ErrorBody)))]
@@ -130,7 +132,7 @@ pub(super) async fn list_reassignments(
     Ok(Json(Collection::new("KafkaReassignmentList", &place, list)))
 }
 
-/// The partitions of a topic whose replicas are being moved.
+/// Lists the partition reassignments in progress for a topic.
 #[utoipa::path(get, path = "/v3/clusters/{cluster_id}/topics/{topic_name}/partitions/-/reassignment",
     tag = "Partition", params(TopicPath),
     responses((status = 200, body = Collection<ReassignmentData>), (status = 404, body = ErrorBody)))]
@@ -149,10 +151,13 @@ pub(super) async fn list_topic_reassignments(
 }
 
 fn not_moving(path: &PartitionPath) -> Problem {
-    Problem::not_found(format!("{}-{} is not being moved.", path.topic_name, path.partition_id))
+    Problem::not_found(format!(
+        "No reassignment is in progress for partition {}-{}.",
+        path.topic_name, path.partition_id
+    ))
 }
 
-/// How far a partition's replicas are; 404 when they are not being moved.
+/// Returns the progress of a partition's reassignment, or 404 if none is in progress.
 #[utoipa::path(get, path = "/v3/clusters/{cluster_id}/topics/{topic_name}/partitions/{partition_id}/reassignment",
     tag = "Partition", params(PartitionPath),
     responses((status = 200, body = Resource<ReassignmentData>), (status = 404, body = ErrorBody)))]
@@ -169,10 +174,10 @@ pub(super) async fn get_reassignment(
     Ok(Json(resource(&cluster, &path.cluster_id, found)))
 }
 
-/// Stops a move: the replicas stay where they were.
+/// Cancels a partition's reassignment. The partition keeps its original replicas.
 #[utoipa::path(delete, path = "/v3/clusters/{cluster_id}/topics/{topic_name}/partitions/{partition_id}/reassignment",
     tag = "Partition", params(PartitionPath),
-    responses((status = 204, description = "It is stopped."), (status = 404, body = ErrorBody)))]
+    responses((status = 204, description = "The reassignment was cancelled."), (status = 404, body = ErrorBody)))]
 pub(super) async fn cancel_reassignment(
     Caller(state): Caller,
     base: Base,
@@ -185,19 +190,22 @@ pub(super) async fn cancel_reassignment(
     if stopped.is_empty() { Err(not_moving(&path)) } else { Ok(StatusCode::NO_CONTENT) }
 }
 
-/// Adapts the throttle of a move, and takes it off at the end. The move itself needs nobody; neither does a daemon that stops
-/// wait for it, so that this has a thread of its own.
+/// Adjusts the throttle during a reassignment and removes it at the end.
+///
+/// Runs on a detached thread, so that the daemon does not wait for it at shutdown. The reassignment itself continues
+/// without it.
 fn watch_over(config: ClientConfig, plan: Plan, throttle: Throttle) {
     let watch = move || {
         let Ok(runtime) = tokio::runtime::Builder::new_current_thread().enable_all().build() else { return };
-        // What stays of the throttle, `logbus partitions reassign status` takes off.
+        // If this fails, `logbus partitions reassign status` removes the leftover throttle.
         let _ = runtime.block_on(apply::finish(&Cluster::new(config), &plan, Some(&throttle), |_| {}));
     };
     let _ = std::thread::Builder::new().name("drain".to_owned()).spawn(watch);
 }
 
-/// Takes every replica off a broker, so that it can be stopped for good; it may be down already. Shows what would move and
-/// changes nothing unless `validate_only` is `false`.
+/// Moves all replicas off a broker so that it can be decommissioned.
+///
+/// The broker may already be down. Only returns the plan unless `validate_only` is `false`.
 #[utoipa::path(post, path = "/v3/clusters/{cluster_id}/brokers/{broker_id}:drain", tag = "Broker", params(BrokerPath),
     request_body = Option<DrainBrokerRequest>,
     responses((status = 200, body = Resource<DrainData>), (status = 202, body = Resource<DrainData>),
@@ -210,7 +218,7 @@ pub(super) async fn drain_broker(
 ) -> Answer<(StatusCode, Json<Resource<DrainData>>)> {
     let Path(BrokerPath { cluster_id, broker_id: id }) = path?;
     if body.throttle == Some(0) {
-        return Err(Problem::bad_request("a throttle of 0 would stop the replicas for good"));
+        return Err(Problem::bad_request("throttle must be at least 1: a throttle of 0 would stall the reassignment"));
     }
     let (cluster, _) = enter(&state, &base, &cluster_id, Topics::None).await?;
     let plan = drain::plan(&state.cluster, id).await.map_err(|e| match e {

@@ -1,4 +1,4 @@
-//! Topics, their partitions and replicas.
+//! Topic, partition and replica endpoints.
 
 use std::collections::BTreeMap;
 
@@ -18,25 +18,25 @@ use super::{AdminState, Caller};
 use logbus_client::{ClientError, Metadata, Partition, Topic, Topics};
 use logbus_ops::topics::{self, NewPartitions, NewTopic};
 
-/// The topic of a path.
+/// Path parameters that identify a topic.
 #[derive(Debug, Deserialize, IntoParams)]
 #[into_params(parameter_in = Path)]
 pub(super) struct TopicPath {
-    /// The cluster's id.
+    /// The cluster ID.
     pub cluster_id: String,
-    /// The topic's name.
+    /// The topic name.
     pub topic_name: String,
 }
 
-/// The partition of a path.
+/// Path parameters that identify a partition.
 #[derive(Debug, Deserialize, IntoParams)]
 #[into_params(parameter_in = Path)]
 pub(super) struct PartitionPath {
-    /// The cluster's id.
+    /// The cluster ID.
     pub cluster_id: String,
-    /// The topic's name.
+    /// The topic name.
     pub topic_name: String,
-    /// The partition's index.
+    /// The partition index.
     pub partition_id: i32,
 }
 
@@ -45,7 +45,7 @@ pub(super) struct PartitionPath {
 pub(super) struct TopicData {
     cluster_id: String,
     topic_name: String,
-    /// Whether it is one of Kafka's own.
+    /// Whether this is an internal topic, such as `__consumer_offsets`.
     is_internal: bool,
     replication_factor: usize,
     partitions_count: usize,
@@ -59,7 +59,7 @@ pub(super) struct PartitionData {
     cluster_id: String,
     topic_name: String,
     partition_id: i32,
-    /// The replica that leads; null while there is none.
+    /// The leader replica. Null if the partition has no leader.
     leader: Option<Relationship>,
     replicas: Relationship,
 }
@@ -76,57 +76,58 @@ pub(super) struct ReplicaData {
     broker: Relationship,
 }
 
-/// A topic to create.
+/// A request to create a topic.
 #[derive(Debug, Deserialize, ToSchema)]
 pub(super) struct CreateTopicRequest {
     #[schema(pattern = "^[a-zA-Z0-9._-]{1,249}$")]
     topic_name: String,
-    /// The cluster's `num.partitions` when left out.
+    /// The number of partitions. Defaults to the cluster's `num.partitions`.
     #[serde(default)]
     #[schema(minimum = 1)]
     partitions_count: Option<i32>,
-    /// The cluster's `default.replication.factor` when left out.
+    /// The replication factor. Defaults to the cluster's `default.replication.factor`.
     #[serde(default)]
     #[schema(minimum = 1)]
     replication_factor: Option<i16>,
-    /// Brokers of each partition, by its index, instead of the two counts.
+    /// The broker IDs for each partition, keyed by partition index. Cannot be combined with `partitions_count` or
+    /// `replication_factor`.
     #[serde(default)]
     #[schema(value_type = BTreeMap<String, Vec<i32>>)]
     replicas_assignments: BTreeMap<i32, Vec<i32>>,
-    /// Settings of the topic.
+    /// The topic configs.
     #[serde(default)]
     configs: Vec<CreateTopicConfig>,
-    /// Only ask whether it could be created.
+    /// If `true`, validates the request without creating the topic.
     #[serde(default)]
     validate_only: bool,
 }
 
-/// What a topic shall have.
+/// A request to add partitions to a topic.
 #[derive(Debug, Deserialize, ToSchema)]
 pub(super) struct UpdateTopicRequest {
-    /// Partitions in all: more than there are.
+    /// The new total number of partitions. Must be greater than the current number.
     #[schema(minimum = 1)]
     partitions_count: i32,
-    /// Only ask whether it could be done.
+    /// If `true`, validates the request without adding partitions.
     #[serde(default)]
     validate_only: bool,
 }
 
-/// A setting of a topic to create.
+/// A config entry for a new topic.
 #[derive(Debug, Deserialize, ToSchema)]
 pub(super) struct CreateTopicConfig {
     name: String,
-    /// Null leaves the setting at its default.
+    /// The value. Null keeps the default.
     #[serde(default)]
     value: Option<String>,
 }
 
-/// The place of a topic.
+/// Returns the resource location of a topic.
 pub(super) fn topic_place(cluster: &Place, name: &str) -> Place {
     cluster.child("topics", "topic", name)
 }
 
-/// The place of a partition.
+/// Returns the resource location of a partition.
 pub(super) fn partition_place(cluster: &Place, topic: &str, index: i32) -> Place {
     topic_place(cluster, topic).child("partitions", "partition", &index.to_string())
 }
@@ -173,7 +174,7 @@ fn partition_resource(cluster: &Place, cluster_id: &str, topic: &Topic, p: &Part
     Resource::new("KafkaPartition", &place, data)
 }
 
-/// The topic of an answer that was asked for it alone.
+/// Extracts the topic from a Metadata response that was requested for that topic only.
 fn only_topic(metadata: Metadata, name: &str) -> Answer<Topic> {
     let missing = || Problem::new(StatusCode::NOT_FOUND, 40403, format!("Topic {name} cannot be found."));
     match metadata.topics.into_values().find(|t| t.name == name) {
@@ -184,21 +185,21 @@ fn only_topic(metadata: Metadata, name: &str) -> Answer<Topic> {
     }
 }
 
-/// One of its partitions.
+/// Returns a partition of the topic, or a 404 error.
 pub(super) fn only_partition(topic: &Topic, index: i32) -> Answer<&Partition> {
     let found = topic.partitions.iter().find(|p| p.index == index);
     let words = || format!("Partition {index} of topic {} cannot be found.", topic.name);
     found.ok_or_else(|| Problem::new(StatusCode::NOT_FOUND, 40402, words()))
 }
 
-/// The cluster's place, and a topic as it is.
+/// Returns the cluster's resource location and the topic's current metadata.
 pub(super) async fn topic_of(state: &AdminState, base: &Base, cluster_id: &str, name: &str) -> Answer<(Place, Topic)> {
     let names = [name.to_owned()];
     let (cluster, metadata) = enter(state, base, cluster_id, Topics::Named(&names)).await?;
     Ok((cluster, only_topic(metadata, name)?))
 }
 
-/// Every topic, Kafka's own among them.
+/// Lists all topics, including internal topics.
 #[utoipa::path(get, path = "/v3/clusters/{cluster_id}/topics", tag = "Topic", params(ClusterPath),
     responses((status = 200, body = Collection<TopicData>), (status = 404, body = ErrorBody)))]
 pub(super) async fn list_topics(
@@ -212,7 +213,7 @@ pub(super) async fn list_topics(
     Ok(Json(Collection::new("KafkaTopicList", &cluster.only("topics"), topics)))
 }
 
-/// Creates a topic; with `validate_only` says whether it could be.
+/// Creates a topic, or only validates the request if `validate_only` is `true`.
 #[utoipa::path(post, path = "/v3/clusters/{cluster_id}/topics", tag = "Topic", params(ClusterPath),
     request_body = CreateTopicRequest,
     responses((status = 201, body = Resource<TopicData>), (status = 200, body = Resource<TopicData>),
@@ -229,7 +230,8 @@ pub(super) async fn create_topic(
     let wanted = body.into_topic()?;
     let outcomes = topics::create(&state.cluster, std::slice::from_ref(&wanted), validate_only).await?;
     let outcome = outcomes.into_iter().next();
-    let created = outcome.ok_or_else(|| Problem::bad_request("the controller did not say what became of it"))?.result;
+    let created =
+        outcome.ok_or_else(|| Problem::bad_request("the controller returned no result for the topic"))?.result;
     let created = created.map_err(|refusal| Problem::from(refusal.about(format!("cannot create {}", wanted.name))))?;
     let count = |said: i64, asked: Option<usize>| usize::try_from(said).ok().or(asked).unwrap_or(0);
     let partitions = count(created.partitions.into(), Some(wanted.assignment.len()));
@@ -243,7 +245,7 @@ impl CreateTopicRequest {
     fn into_topic(self) -> Answer<NewTopic> {
         let counted = self.partitions_count.is_some() || self.replication_factor.is_some();
         if counted && !self.replicas_assignments.is_empty() {
-            let words = "give partitions_count and replication_factor, or replicas_assignments, not both";
+            let words = "specify either partitions_count and replication_factor, or replicas_assignments, but not both";
             return Err(Problem::bad_request(words));
         }
         if let Some(gap) = (0..).zip(self.replicas_assignments.keys()).find(|(i, index)| i != *index) {
@@ -259,7 +261,7 @@ impl CreateTopicRequest {
     }
 }
 
-/// A topic by its name.
+/// Returns a topic.
 #[utoipa::path(get, path = "/v3/clusters/{cluster_id}/topics/{topic_name}", tag = "Topic", params(TopicPath),
     responses((status = 200, body = Resource<TopicData>), (status = 404, body = ErrorBody)))]
 pub(super) async fn get_topic(
@@ -272,7 +274,7 @@ pub(super) async fn get_topic(
     Ok(Json(topic_resource(&cluster, &path.cluster_id, &topic)))
 }
 
-/// Adds partitions to a topic. Keys go to other partitions from then on.
+/// Adds partitions to a topic. This changes the mapping of keys to partitions.
 #[utoipa::path(patch, path = "/v3/clusters/{cluster_id}/topics/{topic_name}", tag = "Topic", params(TopicPath),
     request_body = UpdateTopicRequest,
     responses((status = 200, body = Resource<TopicData>), (status = 400, body = ErrorBody),
@@ -291,14 +293,14 @@ pub(super) async fn update_topic(
         outcome.result.map_err(|refusal| Problem::from(refusal.about(about)))?;
     }
     let replicas = topic.partitions.first().map_or(0, |p| p.replicas.len());
-    // A broker that is asked at once may not know of them yet.
+    // Use the requested count, because a broker's metadata may not include the new partitions yet.
     let partitions = usize::try_from(body.partitions_count).unwrap_or(topic.partitions.len());
     Ok(Json(new_topic_resource(&cluster, &path.cluster_id, &topic.name, topic.internal, partitions, replicas)))
 }
 
 /// Deletes a topic and its records.
 #[utoipa::path(delete, path = "/v3/clusters/{cluster_id}/topics/{topic_name}", tag = "Topic", params(TopicPath),
-    responses((status = 204, description = "It is deleted."), (status = 404, body = ErrorBody)))]
+    responses((status = 204, description = "The topic was deleted."), (status = 404, body = ErrorBody)))]
 pub(super) async fn delete_topic(
     Caller(state): Caller,
     base: Base,
@@ -312,7 +314,7 @@ pub(super) async fn delete_topic(
     Ok(StatusCode::NO_CONTENT)
 }
 
-/// The partitions of a topic.
+/// Lists the partitions of a topic.
 #[utoipa::path(get, path = "/v3/clusters/{cluster_id}/topics/{topic_name}/partitions", tag = "Partition",
     params(TopicPath),
     responses((status = 200, body = Collection<PartitionData>), (status = 404, body = ErrorBody)))]
@@ -328,7 +330,7 @@ pub(super) async fn list_partitions(
     Ok(Json(Collection::new("KafkaPartitionList", &place, partitions.collect())))
 }
 
-/// A partition by its index.
+/// Returns a partition.
 #[utoipa::path(get, path = "/v3/clusters/{cluster_id}/topics/{topic_name}/partitions/{partition_id}",
     tag = "Partition", params(PartitionPath),
     responses((status = 200, body = Resource<PartitionData>), (status = 404, body = ErrorBody)))]
@@ -343,7 +345,7 @@ pub(super) async fn get_partition(
     Ok(Json(partition_resource(&cluster, &path.cluster_id, &topic, partition)))
 }
 
-/// The replicas of a partition, the preferred leader first.
+/// Lists the replicas of a partition, with the preferred leader first.
 #[utoipa::path(get, path = "/v3/clusters/{cluster_id}/topics/{topic_name}/partitions/{partition_id}/replicas",
     tag = "Partition", params(PartitionPath),
     responses((status = 200, body = Collection<ReplicaData>), (status = 404, body = ErrorBody)))]
@@ -381,7 +383,7 @@ mod tests {
     }
 
     #[test]
-    fn counts_left_out_are_the_clusters_defaults() {
+    fn omitted_counts_use_the_cluster_defaults() {
         let topic =
             wanted(r#"{"topic_name":"t","configs":[{"name":"retention.ms","value":"1"},{"name":"x"}]}"#).unwrap();
         assert_eq!((topic.partitions, topic.replication_factor), (None, None));
@@ -389,7 +391,7 @@ mod tests {
     }
 
     #[test]
-    fn assignments_are_by_index_without_gaps_and_exclude_counts() {
+    fn assignments_must_be_contiguous_and_exclude_counts() {
         let topic = wanted(r#"{"topic_name":"t","replicas_assignments":{"1":[2,1],"0":[1,2]}}"#).unwrap();
         assert_eq!(topic.assignment, [[1, 2], [2, 1]]);
         let gap = wanted(r#"{"topic_name":"t","replicas_assignments":{"0":[1],"2":[1]}}"#).unwrap_err();

@@ -1,4 +1,5 @@
-//! Vocabulary: newtypes with invariants, and Kafka's error codes. Pure values: no I/O, no protocol, no policy.
+//! Shared value types: newtypes with invariants, and Kafka's error codes. This crate has no I/O, protocol or policy
+//! code.
 
 pub mod acl;
 mod address;

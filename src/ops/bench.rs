@@ -1,8 +1,10 @@
-//! Load and latency, measured with as little client as can be: batches are built once, frames are written to plain
-//! sockets by plain threads, and answers are read by their headers. What is measured is the broker, not the client.
+//! Throughput and latency benchmarks.
 //!
-//! Beside the load stand its yardsticks: a broker that answers at once and stores nothing ([`null_broker`]), and what
-//! the kernel alone takes for a gigabyte in and out ([`floor`]).
+//! The client does as little as possible, so that the results reflect the broker: batches are built once, OS threads
+//! write frames to blocking sockets, and only the headers of responses are parsed.
+//!
+//! Two baselines are included: a broker that responds immediately and stores nothing ([`null_broker`]), and the cost of
+//! moving a gigabyte in and out with the kernel alone ([`floor`]).
 
 mod connections;
 mod consume;
@@ -32,7 +34,7 @@ use serde::Serialize;
 use logbus_client::{ClientError, Result};
 use logbus_model::ErrorCode;
 
-/// How far a run is, for whoever shows it.
+/// A progress counter for a running benchmark.
 #[derive(Debug, Default)]
 pub struct Progress(AtomicU64);
 
@@ -41,7 +43,7 @@ impl Progress {
         self.0.fetch_add(n, Ordering::Relaxed);
     }
 
-    /// Units done so far; what a unit is, each run says.
+    /// Returns the number of units completed so far. Each benchmark documents its unit.
     pub fn done(&self) -> u64 {
         self.0.load(Ordering::Relaxed)
     }
@@ -59,21 +61,21 @@ pub struct Percentiles {
     pub mean_ms: f64,
 }
 
-/// Nanoseconds up to ten minutes, three digits.
+/// A histogram of latencies in nanoseconds, up to ten minutes, with three significant digits.
 #[derive(Clone, Debug)]
 struct Latencies(Histogram<u64>);
 
 impl Latencies {
     fn new() -> Result<Latencies> {
         let histogram = Histogram::new_with_bounds(100, 600_000_000_000, 3);
-        histogram.map(Latencies).map_err(|e| ClientError::Config(format!("cannot keep latencies: {e}")))
+        histogram.map(Latencies).map_err(|e| ClientError::Config(format!("cannot create the latency histogram: {e}")))
     }
 
     fn record(&mut self, took: std::time::Duration) {
         self.0.saturating_record(u64::try_from(took.as_nanos()).unwrap_or(u64::MAX));
     }
 
-    /// The same time for each of so many records.
+    /// Records the same latency once for each of `records` records.
     fn record_for(&mut self, took: std::time::Duration, records: u64) {
         self.0.saturating_record_n(u64::try_from(took.as_nanos()).unwrap_or(u64::MAX), records);
     }
@@ -100,7 +102,7 @@ impl Latencies {
     }
 }
 
-/// Bytes that do not compress to nothing: the letters of a fixed sequence.
+/// Returns a fixed pseudo-random sequence of letters, so that the payload is not trivially compressible.
 fn filler(len: usize) -> Vec<u8> {
     let mut state = 0x2545_f491_4f6c_dd1du64;
     let letter = |_| {
@@ -112,7 +114,7 @@ fn filler(len: usize) -> Vec<u8> {
     (0..len).map(letter).collect()
 }
 
-/// A thread of a run that panicked, as an error.
+/// Converts the panic of a benchmark thread into an error.
 fn thread_lost<T>(_: T) -> ClientError {
-    ClientError::refused("a thread of the run ended early", ErrorCode::UnknownServerError, None)
+    ClientError::refused("a benchmark thread panicked", ErrorCode::UnknownServerError, None)
 }

@@ -1,9 +1,9 @@
-//! Copying records to another topic, of this cluster or of another one: with their partition, timestamp, key, value and
-//! headers, as fast as is allowed, and from where it was left after a kill.
+//! Copies records to another topic in the same or another cluster. The copy preserves partition, timestamp, key, value
+//! and headers, supports rate limits, and can resume after being killed.
 //!
-//! `job` says what is asked for, `filter` which records, `route` where each goes; `progress` is what is done of a
-//! partition, `state` keeps that to go on from, `tail` finds what was copied after it was last kept; `carry` deals
-//! with each record, and `run` is the way through all.
+//! `job` defines the options, `filter` selects records and `route` picks their destination. `progress` tracks the
+//! completed offsets of a partition, `state` stores them as a checkpoint, and `tail` finds records that were copied
+//! after the last checkpoint. `copier` processes each record, and `run` drives the whole copy.
 
 mod carry;
 mod filter;

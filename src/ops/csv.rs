@@ -1,23 +1,25 @@
-//! Comma-separated values (RFC 4180): what this program writes, and what Kafka's tools and people's spreadsheets save.
+//! Reads and writes CSV (RFC 4180), including the variants that Kafka's tools and spreadsheets produce.
 
 use std::borrow::Cow;
 
 use super::{OpsError, Result};
 
-/// A row of a file.
+/// A row of a CSV file.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Row {
-    /// The line on which it begins, from 1.
+    /// Line number on which the row starts, counting from 1.
     pub line: usize,
-    /// Its fields, without their quotes.
+    /// Unquoted field values.
     pub fields: Vec<String>,
 }
 
-/// The rows of a text, without those that are empty. Fields are parted by `,`, `;` or tabs, whichever stands before the last
-/// field of the first row, or by what `sep=` in front says.
+/// Parses CSV text and skips empty rows.
+///
+/// The separator is given by a leading `sep=` line. Without one, it is the `,`, `;` or tab that precedes the last field
+/// of the first row.
 ///
 /// # Errors
-/// [`OpsError::Invalid`] for a quote that is not closed.
+/// Returns [`OpsError::Invalid`] if a quote is not closed.
 pub fn read(text: &str) -> Result<Vec<Row>> {
     let (named, text, skipped) = match text.strip_prefix("sep=").and_then(|rest| rest.chars().next()) {
         Some(separator) if separator.is_ascii() => {
@@ -48,10 +50,11 @@ pub fn read(text: &str) -> Result<Vec<Row>> {
             rows.push(Row { line, fields: record.iter().map(str::to_owned).collect() });
         }
     }
-    Err(OpsError::Invalid(format!("line {line}: a quote is opened and not closed")))
+    Err(OpsError::Invalid(format!("line {line}: missing closing quote")))
 }
 
-/// A row appended to the input. The reader accepts an unclosed quote, which shows in that this row never arrives.
+/// A sentinel row appended to the input. The reader accepts an unclosed quote, so we detect one by this row going
+/// missing.
 const END: &str = "end";
 
 /// Removes blanks between a separator and a quoted field, as in `"a" , "b"`. The reader would keep them as text.
@@ -62,7 +65,7 @@ fn without_padding(text: &str, separator: char) -> Cow<'_, str> {
     regex::Regex::new(&quoted_field).map_or(Cow::Borrowed(text), |field| field.replace_all(text, "$1$2"))
 }
 
-/// What parts the fields: a name may have commas, but the last field, a number or a word, has none.
+/// Detects the separator. A name may contain commas, but the last field is a number or a word and contains none.
 fn separator(text: &str) -> char {
     let first = logbus_model::text::lines(text).find(|line| !line.trim().is_empty()).unwrap_or_default();
     let mut quoted = false;
@@ -77,16 +80,16 @@ fn separator(text: &str) -> char {
     last
 }
 
-/// Which fields stand in quotes.
+/// The rule for quoting fields.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Quotes {
-    /// Those that would not read back without.
+    /// Quote only the fields that would not round-trip otherwise.
     Needed,
-    /// Those that Kafka's tools quote: long ones, and all with a sign that comes before `-`.
+    /// Quote as Kafka's tools do: long fields, and fields with a character that sorts before `-`.
     Kafka,
 }
 
-/// A row as a line with its end.
+/// Formats a row as a line, including the newline.
 pub fn line<'a>(fields: impl IntoIterator<Item = &'a str>, quotes: Quotes) -> String {
     let fields: Vec<Cow<'_, str>> = fields.into_iter().map(|field| quoted(field, quotes)).collect();
     format!("{}\n", fields.join(","))
@@ -95,15 +98,15 @@ pub fn line<'a>(fields: impl IntoIterator<Item = &'a str>, quotes: Quotes) -> St
 fn quoted(field: &str, quotes: Quotes) -> Cow<'_, str> {
     let needs = match quotes {
         Quotes::Needed => field.contains([',', '"', '\n', '\r']) || field.trim() != field,
-        // Jackson looks no further than so many letters.
+        // Jackson quotes any field longer than 24 characters without inspecting it.
         Quotes::Kafka => field.encode_utf16().count() > 24 || field.chars().any(|c| c < '-'),
     };
     if needs { Cow::Owned(format!("\"{}\"", field.replace('"', "\"\""))) } else { Cow::Borrowed(field) }
 }
 
-/// The text that stays one in a spreadsheet: behind `'` when its beginning would make a formula of it.
+/// Prefixes `'` to text that a spreadsheet would otherwise evaluate as a formula.
 pub fn inert(text: &str) -> Cow<'_, str> {
-    // The words of a plan are ours, and scripts go by them.
+    // These plan actions are our own text, and scripts match on them.
     if matches!(text, "+ create" | "- delete") {
         return Cow::Borrowed(text);
     }
@@ -122,7 +125,7 @@ mod tests {
     }
 
     #[test]
-    fn a_spreadsheet_may_part_fields_as_its_country_does() {
+    fn detects_regional_separators() {
         let expected = [["t", "0", "5"], ["u", "1", "7"]];
         for text in ["t,0,5\nu,1,7\n", "t;0;5\r\nu;1;7", "t\t0\t5\ru\t1\t7\r", "sep=;\nt;0;5\n\n;;\nu;1;7\n"] {
             assert_eq!(fields(text), expected, "{text:?}");
@@ -134,7 +137,7 @@ mod tests {
     }
 
     #[test]
-    fn a_name_with_commas_is_one_field_in_quotes_or_beside_semicolons() {
+    fn keeps_commas_in_quoted_or_semicolon_separated_fields() {
         let group = "Jobs[[Order, Shop, Version=1]]";
         assert_eq!(fields(&format!("\"{group}\",t,0,5\n")), [[group, "t", "0", "5"]]);
         assert_eq!(fields(&format!("{group};t;0;5\n")), [[group, "t", "0", "5"]]);
@@ -143,7 +146,7 @@ mod tests {
     }
 
     #[test]
-    fn kafkas_quotes_are_those_of_its_tools() {
+    fn quotes_like_kafka_tools() {
         let line = |group: &str| line([group, "t", "0", "5"], Quotes::Kafka);
         assert_eq!(line("Jobs[[Order, Shop, Version=1]]"), "\"Jobs[[Order, Shop, Version=1]]\",t,0,5\n");
         assert_eq!(line("q\"x"), "\"q\"\"x\",t,0,5\n");
@@ -154,14 +157,14 @@ mod tests {
     }
 
     #[test]
-    fn what_a_spreadsheet_would_compute_stays_text_and_numbers_stay_numbers() {
+    fn escapes_formulas_but_not_numbers() {
         assert_eq!([inert("=1+2"), inert("@SUM(A1)"), inert("-x"), inert("+")], ["'=1+2", "'@SUM(A1)", "'-x", "'+"]);
         assert_eq!([inert("-7"), inert("+1.5"), inert("a=b"), inert("")], ["-7", "+1.5", "a=b", ""]);
     }
 
     proptest! {
         #[test]
-        fn what_is_written_reads_back(name in "\\PC{1,12}", quotes in prop_oneof![Just(Quotes::Needed), Just(Quotes::Kafka)]) {
+        fn written_rows_round_trip(name in "\\PC{1,12}", quotes in prop_oneof![Just(Quotes::Needed), Just(Quotes::Kafka)]) {
             prop_assume!(!name.trim().is_empty() && !name.starts_with("sep="));
             prop_assert_eq!(fields(&line([name.as_str(), "t", "0"], quotes)), [[name.as_str(), "t", "0"]]);
         }

@@ -1,4 +1,4 @@
-//! Asking the controller to elect leaders: the preferred replica, or any that is left.
+//! Preferred and unclean leader elections.
 
 use std::collections::BTreeMap;
 
@@ -9,46 +9,46 @@ use logbus_client::{ClientError, Cluster, Partition, Target, Topics};
 use logbus_model::ErrorCode;
 use logbus_wire::messages::elect_leaders::{ElectLeadersRequest, TopicPartitions};
 
-/// Who may become leader (`ElectionType`).
+/// The type of leader election (Kafka's `ElectionType`).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum ElectionType {
-    /// The first replica of the list, if it is in sync.
+    /// Elects the first assigned replica, if it is in the ISR.
     Preferred = 0,
-    /// Any replica that is alive, where no replica in sync is left: records may be lost.
+    /// Elects any live replica if no in-sync replica is available. Records may be lost.
     Unclean = 1,
 }
 
-/// What became of one partition.
+/// The election result for one partition.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct Election {
-    /// The topic.
+    /// Topic name.
     pub topic: String,
-    /// The partition.
+    /// Partition index.
     pub partition: i32,
-    /// Whether it has a new leader, needs none, or gets none.
+    /// Outcome of the election.
     #[serde(flatten)]
     pub outcome: ElectionOutcome,
 }
 
-/// How an election ended.
+/// The outcome of a leader election.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "snake_case", tag = "outcome", content = "refusal")]
 pub enum ElectionOutcome {
-    /// There is another leader now.
+    /// A new leader was elected.
     Elected,
-    /// There would be another leader; nobody was asked for it.
+    /// A new leader would be elected. No election was requested.
     WouldElect,
-    /// The leader is the right one already.
+    /// The partition already has the right leader.
     NotNeeded,
-    /// No election.
+    /// The election failed.
     Refused(Refusal),
 }
 
-/// Elects leaders of `partitions`, or of all that need one.
+/// Elects leaders for `partitions`, or for all partitions that need an election.
 ///
 /// # Errors
-/// [`crate::OpsError`] when the cluster cannot be asked, or refuses altogether.
+/// Returns [`crate::OpsError`] if the cluster is unreachable or rejects the whole request.
 pub async fn elect(
     cluster: &Cluster,
     kind: ElectionType,
@@ -85,7 +85,7 @@ pub async fn elect(
     Ok(results.map(election).collect())
 }
 
-/// What [`elect`] would come to as things stand; asks for no election.
+/// Predicts the result of [`elect`] from the current metadata, without requesting an election.
 pub async fn foresee(
     cluster: &Cluster,
     kind: ElectionType,
@@ -110,12 +110,12 @@ const fn refused(code: ErrorCode) -> ElectionOutcome {
     ElectionOutcome::Refused(Refusal { code, message: None })
 }
 
-/// The controller's rules, as far as they can be seen from outside.
+/// Applies the controller's election rules, as far as the metadata allows.
 fn outcome(kind: ElectionType, partition: &Partition) -> ElectionOutcome {
     let is_alive = |id: &i32| !partition.offline.contains(id);
     match (kind, partition.replicas.first()) {
         (ElectionType::Preferred, Some(first)) if *first == partition.leader => ElectionOutcome::NotNeeded,
-        // The last replica in sync stays in the set when its broker dies.
+        // The last in-sync replica stays in the ISR when its broker fails.
         (ElectionType::Preferred, Some(first)) if partition.isr.contains(first) && is_alive(first) => {
             ElectionOutcome::WouldElect
         }
@@ -143,7 +143,7 @@ mod tests {
     }
 
     #[test]
-    fn a_preferred_replica_leads_only_when_it_is_in_sync_and_alive() {
+    fn preferred_replica_must_be_in_sync_and_alive() {
         let foreseen = |partition| outcome(ElectionType::Preferred, &partition);
         assert_eq!(foreseen(partition(2, &[2, 1], &[])), ElectionOutcome::NotNeeded);
         assert_eq!(foreseen(partition(1, &[2, 1], &[])), ElectionOutcome::WouldElect);
@@ -153,7 +153,7 @@ mod tests {
     }
 
     #[test]
-    fn an_unclean_election_is_for_partitions_without_leader_and_needs_somebody_alive() {
+    fn unclean_election_needs_a_leaderless_partition_and_a_live_replica() {
         let foreseen = |partition| outcome(ElectionType::Unclean, &partition);
         assert_eq!(foreseen(partition(1, &[1], &[2])), ElectionOutcome::NotNeeded);
         assert_eq!(foreseen(partition(-1, &[2], &[2])), ElectionOutcome::WouldElect);

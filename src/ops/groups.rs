@@ -1,4 +1,4 @@
-//! Groups: who they are, where they stand, moving where they stand, deleting.
+//! Lists, describes and deletes groups, and reads and resets their offsets.
 
 mod change;
 mod describe;

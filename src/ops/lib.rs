@@ -1,7 +1,7 @@
-//! Operator operations: request -> plan -> result, over anything that answers Kafka requests.
+//! Administrative operations on any Kafka-compatible cluster, structured as request -> plan -> result.
 //!
-//! The native commands, the Kafka-named tools, the REST routes and the TUI call the same functions; results are plain
-//! structs, complete enough for each of these faces. Nothing here prints, asks or exits.
+//! The native commands, the Kafka-named tools, the REST API and the TUI all call these functions. Results are plain
+//! structs with enough detail for each frontend. This crate never prints, prompts or exits.
 
 pub mod acls;
 pub mod bench;

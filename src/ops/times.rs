@@ -1,13 +1,13 @@
-//! Times and durations as people write them.
+//! Parses and formats human-readable times and durations.
 
 use std::time::Duration;
 
 use jiff::{Timestamp, Zoned, civil};
 
-/// Reads `5ms`, `1h30m`, `7d`; a bare number is seconds.
+/// Parses a duration such as `5ms`, `1h30m` or `7d`. A bare number means seconds.
 ///
 /// # Errors
-/// What a duration looks like.
+/// Returns a message with examples of valid durations.
 pub fn parse_duration(text: &str) -> Result<Duration, String> {
     if let Ok(seconds) = text.parse::<u64>() {
         return Ok(Duration::from_secs(seconds));
@@ -15,20 +15,20 @@ pub fn parse_duration(text: &str) -> Result<Duration, String> {
     humantime::parse_duration(text).map_err(|_| format!("`{text}` is not a duration such as 5ms, 30s, 1h30m or 7d"))
 }
 
-/// Reads how long ago, as [`parse_duration`] does or in ISO 8601, `P1DT2H`.
+/// Parses a look-back duration, in the syntax of [`parse_duration`] or in ISO 8601 (`P1DT2H`).
 ///
 /// # Errors
-/// What a duration looks like.
+/// Returns a message with examples of valid durations.
 pub fn parse_back(text: &str) -> Result<Duration, String> {
     let iso = text.starts_with(['P', 'p']).then(|| text.parse::<jiff::SignedDuration>().ok()).flatten();
     match iso.and_then(|d| Duration::try_from(d).ok()) {
         Some(duration) => Ok(duration),
-        // ISO 8601 days are not fixed durations to every parser; here a day is 24 hours, as in Kafka's tool.
+        // Not every parser treats ISO 8601 days as a fixed duration. Here a day is 24 hours, as in Kafka's tool.
         None => days(text).map_or_else(|| parse_duration(text), Ok),
     }
 }
 
-/// `P1D`, `P1DT2H`: the days of an ISO 8601 duration, and what follows them.
+/// Parses an ISO 8601 duration that starts with days, such as `P1D` or `P1DT2H`.
 fn days(text: &str) -> Option<Duration> {
     let (days, rest) = text.strip_prefix(['P', 'p'])?.split_once(['D', 'd'])?;
     let days: u64 = days.parse().ok()?;
@@ -39,12 +39,14 @@ fn days(text: &str) -> Option<Duration> {
     Duration::from_secs(days.checked_mul(86_400)?).checked_add(rest)
 }
 
-/// Reads a point in time, in milliseconds since the epoch: `2026-11-22T00:00:00Z`, `2026-11-22 14:00`, `2026-11-22`,
-/// `yesterday 14:00Z`, `today`, `now`, `@1700000000` (seconds, or milliseconds from 12 digits on), `-1h`.
-/// Without a zone it is UTC, as Kafka's tools take it.
+/// Parses a time and returns it in milliseconds since the Unix epoch.
+///
+/// Accepts `2026-11-22T00:00:00Z`, `2026-11-22 14:00`, `2026-11-22`, `yesterday 14:00Z`, `today`, `now`, `-1h` and
+/// `@1700000000` (seconds, or milliseconds if there are 12 or more digits). The default time zone is UTC, as in Kafka's
+/// tools.
 ///
 /// # Errors
-/// What a time looks like.
+/// Returns a message with examples of valid times.
 pub fn parse_time(text: &str, now_ms: i64) -> Result<i64, String> {
     let bad = || format!("`{text}` is not a time such as 2026-11-22T14:00:00Z, `yesterday 14:00Z`, @1700000000 or -1h");
     let text = text.trim();
@@ -73,13 +75,13 @@ pub fn parse_time(text: &str, now_ms: i64) -> Result<i64, String> {
     let clock: civil::Time =
         if clock.is_empty() { civil::Time::midnight() } else { clock.parse().map_err(|_| bad())? };
     let zoned: Zoned = date.to_datetime(clock).to_zoned(offset.to_time_zone()).map_err(|_| bad())?;
-    // Records have milliseconds: the first at or after a time has the next whole one.
+    // Round up: record timestamps are whole milliseconds, and we want the first record at or after this time.
     let nanos = zoned.timestamp().as_nanosecond();
     let whole = nanos.div_euclid(1_000_000) + i128::from(nanos.rem_euclid(1_000_000) > 0);
     i64::try_from(whole).map_err(|_| bad())
 }
 
-/// Splits `14:00Z`, `14:00+02`, `14:00:00-0530` into clock and offset.
+/// Splits `14:00Z`, `14:00+02` or `14:00:00-0530` into the time of day and the UTC offset.
 fn split_zone(text: &str) -> Option<(&str, jiff::tz::Offset)> {
     if let Some(clock) = text.strip_suffix(['Z', 'z']) {
         return Some((clock.trim(), jiff::tz::Offset::UTC));
@@ -95,17 +97,17 @@ fn split_zone(text: &str) -> Option<(&str, jiff::tz::Offset)> {
     Some((text[..at].trim(), jiff::tz::Offset::from_seconds(sign * (hours * 3600 + minutes * 60)).ok()?))
 }
 
-/// A point in time for JSON: RFC 3339.
+/// Formats a timestamp as RFC 3339, for JSON output.
 pub fn rfc3339(ms: i64) -> String {
     Timestamp::from_millisecond(ms)
         .map_or_else(|_| far(ms, 'T', true), |t| t.strftime("%Y-%m-%dT%H:%M:%S.%3fZ").to_string())
 }
 
-/// A time beyond the year 9999, where producers take microseconds for milliseconds: with the sign that ISO 8601 gives such
-/// years.
+/// Formats a timestamp beyond the year 9999 with a signed year, as ISO 8601 specifies. Such timestamps come from
+/// producers that send microseconds instead of milliseconds.
 pub fn far(ms: i64, between: char, with_millis: bool) -> String {
     const DAY: i64 = 86_400_000;
-    // Years begin in March here, so that the day of a leap year is the last; 400 of them have 146,097 days.
+    // Count years from March, so that the leap day comes last. An era of 400 years has 146,097 days.
     let days = ms.div_euclid(DAY) + 719_468;
     let (era, day) = (days.div_euclid(146_097), days.rem_euclid(146_097));
     let year = (day - day / 1_460 + day / 36_524 - day / 146_096) / 365;
@@ -126,7 +128,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn durations_are_read_with_a_bare_number_as_seconds() {
+    fn parses_durations_and_bare_seconds() {
         assert_eq!(parse_duration("5ms"), Ok(Duration::from_millis(5)));
         assert_eq!(parse_duration("1h30m"), Ok(Duration::from_secs(5400)));
         assert_eq!(parse_duration("30"), Ok(Duration::from_secs(30)));
@@ -134,7 +136,7 @@ mod tests {
     }
 
     #[test]
-    fn durations_are_read_in_both_dialects() {
+    fn parses_iso_8601_and_short_durations() {
         assert_eq!(parse_back("PT1H30M"), Ok(Duration::from_secs(5_400)));
         assert_eq!(parse_back("P1DT2H"), Ok(Duration::from_secs(93_600)));
         assert_eq!(parse_back("P2D"), Ok(Duration::from_secs(172_800)));
@@ -143,7 +145,7 @@ mod tests {
     }
 
     #[test]
-    fn times_are_read_as_people_write_them() {
+    fn parses_absolute_and_relative_times() {
         let now = 1_795_313_647_000; // 2026-11-22 02:14:07Z
         let midnight = 1_795_305_600_000;
         for (text, expected) in [

@@ -1,4 +1,4 @@
-//! What a connection costs a broker that has nothing to do on it.
+//! Measures the cost of idle connections to a broker.
 
 use std::time::{Duration, Instant};
 
@@ -11,42 +11,43 @@ use logbus_client::{ClientError, Cluster, Result, Target};
 use logbus_wire::api::ApiKey;
 use logbus_wire::messages::api_versions::ApiVersionsRequest;
 
-/// What to open.
+/// Options for the idle connections benchmark.
 #[derive(Clone, Debug)]
 pub struct ConnectionsBench {
-    /// Connections, to any one broker.
+    /// Number of connections. All of them go to one arbitrary broker.
     pub connections: usize,
-    /// How long to hold them.
+    /// Time to keep the connections open.
     pub hold: Duration,
-    /// The broker's process, to tell how it grew.
+    /// Process ID of the broker, for measuring its memory growth.
     pub broker_pid: Option<u32>,
 }
 
-/// What came of it.
+/// Results of the idle connections benchmark.
 #[derive(Clone, Copy, Debug, Serialize)]
 pub struct ConnectionsReport {
-    /// Connections that were open at once.
+    /// Number of connections that were open at the same time.
     pub connections: u64,
-    /// Seconds until all were open and each had its first answer.
+    /// Seconds until every connection was open and had received its first response.
     pub seconds: f64,
-    /// Seconds they were held.
+    /// Seconds for which the connections were kept open.
     pub held_seconds: f64,
-    /// How the broker grew; its CPU is that of the time they were held.
+    /// Memory growth of the broker, and its CPU time while the connections were idle.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub broker: Option<Growth>,
-    /// Bytes of a connection, of that growth.
+    /// Memory growth per connection, in bytes.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub bytes_per_connection: Option<f64>,
 }
 
-/// Threads that open connections.
+/// Number of threads that open connections.
 const OPENERS: usize = 16;
 
-/// Opens connections that say who they are and then nothing, as idle clients do. Blocks the thread; `progress` counts
+/// Opens connections that send one ApiVersions request and then stay idle. Blocks the thread. `progress` counts
 /// connections.
 ///
 /// # Errors
-/// [`ClientError`] when a connection is refused or unanswered: limits on open files count on both sides.
+/// Returns [`ClientError`] if a connection is refused or gets no response. The open file limits of both the client and
+/// the broker apply.
 pub async fn connections(
     cluster: &Cluster,
     bench: &ConnectionsBench,

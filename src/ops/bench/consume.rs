@@ -1,4 +1,4 @@
-//! How fast a cluster gives records.
+//! Measures consumer throughput.
 
 use std::collections::HashSet;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -17,51 +17,51 @@ use logbus_wire::batch::{BatchHeader, batches};
 use logbus_wire::codec::DecodeError;
 use logbus_wire::messages::fetch::{FetchPartition, FetchRequest, FetchTopic};
 
-/// The last version without compact lengths, which is the quickest to read by hand. Kafka 4 serves it.
+/// The last Fetch version without compact encodings, which is the fastest to parse by hand. Kafka 4 supports it.
 const FETCH_VERSION: i16 = 11;
 
-/// What to read.
+/// Options for the consume benchmark.
 #[derive(Clone, Debug)]
 pub struct ConsumeBench {
-    /// The topic, from its start.
+    /// Topic to read from the beginning.
     pub topic: String,
-    /// Records; up to where the log ends at the start of the run when not given.
+    /// Number of records to read. If `None`, reads up to the log end offsets at the start of the run.
     pub records: Option<u64>,
-    /// Bytes of one partition in one answer.
+    /// Maximum bytes per partition in a Fetch response.
     pub partition_bytes: i32,
-    /// Connections at most, each with a thread and its own partitions.
+    /// Maximum number of connections. Each has its own thread and partitions.
     pub connections: usize,
-    /// The broker's process, to tell what it spent.
+    /// Process ID of the broker, for measuring its resource usage.
     pub broker_pid: Option<u32>,
 }
 
-/// What came of it.
+/// Results of the consume benchmark.
 #[derive(Clone, Debug, Default, Serialize)]
 pub struct ConsumeReport {
-    /// Records in the batches that came.
+    /// Number of records in the fetched batches.
     pub records: u64,
     /// Bytes of the batches on the wire.
     pub wire_bytes: u64,
-    /// Seconds from the first fetch to the last answer.
+    /// Seconds from the first request to the last response.
     pub seconds: f64,
-    /// Records a second.
+    /// Records per second.
     pub records_per_second: f64,
-    /// Bytes on the wire a second.
+    /// Bytes per second on the wire.
     pub bytes_per_second: f64,
-    /// CPU-seconds of this process.
+    /// CPU time of this process, in seconds.
     pub client_cpu_seconds: f64,
-    /// What the broker spent, if its process is known.
+    /// Resource usage of the broker, if its process ID was given.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub broker: Option<Spent>,
 }
 
-/// Reads by the headers of batches, without looking into them. Blocks the thread; `progress` counts records.
+/// Consumes a topic, parsing only the batch headers. Blocks the thread. `progress` counts records.
 ///
 /// # Errors
-/// [`ClientError`] when the topic cannot be read.
+/// Returns [`ClientError`] if the topic cannot be read.
 pub async fn consume(cluster: &Cluster, bench: &ConsumeBench, progress: &Progress) -> Result<ConsumeReport> {
     let mut shares = shares(cluster, &bench.topic, bench.connections.max(1)).await?;
-    // Where there are more connections than partitions, the others would read the same records again.
+    // With more connections than partitions, the extra connections would read the same records again.
     let mut taken = HashSet::new();
     shares.retain(|share| share.partitions.iter().all(|&partition| taken.insert(partition)));
     let all = || shares.iter().flat_map(|s| &s.partitions).map(|&p| (bench.topic.clone(), p));
@@ -117,17 +117,17 @@ pub async fn consume(cluster: &Cluster, bench: &ConsumeBench, progress: &Progres
     })
 }
 
-/// Where the reading of a partition stands.
+/// The fetch position of a partition.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Position {
     pub(super) partition: i32,
     /// Next offset to read.
     pub(super) offset: i64,
-    /// Where to stop.
+    /// Offset at which to stop (exclusive).
     pub(super) end: i64,
 }
 
-/// A connection that fetches.
+/// A connection that sends Fetch requests.
 #[derive(Debug)]
 pub(super) struct Fetcher {
     socket: Socket,
@@ -148,12 +148,12 @@ impl Fetcher {
         Fetcher { socket, topic: topic.to_owned(), positions, partition_bytes, max_wait }
     }
 
-    /// Whether every partition was read up to its end.
+    /// Returns whether every partition has been read to its end offset.
     fn is_done(&self) -> bool {
         self.positions.iter().all(|p| p.offset >= p.end)
     }
 
-    /// One request and its answer. `see` gets the size and header of every batch with something new in it.
+    /// Sends one Fetch request and calls `on_batch` with the size and header of each batch that contains new records.
     pub(super) fn fetch(&mut self, mut see: impl FnMut(usize, &BatchHeader)) -> Result<()> {
         let partitions = self.positions.iter().filter(|p| p.offset < p.end).map(|p| FetchPartition {
             partition: p.partition,
@@ -189,7 +189,8 @@ impl Fetcher {
     }
 }
 
-/// Walks an answer without copying its records: `part` gets partition, error code and record bytes.
+/// Parses a Fetch response without copying the records. Calls `on_partition` with each partition's index, error code
+/// and record bytes.
 fn read_answer(answer: &[u8], mut part: impl FnMut(i32, i16, &[u8])) -> std::result::Result<(), DecodeError> {
     let mut at = Cursor { bytes: answer, at: 0 };
     at.skip(4 + 4)?; // correlation id, throttle time
@@ -253,7 +254,7 @@ mod tests {
     use logbus_wire::schema::Message as _;
 
     #[test]
-    fn the_hand_written_walk_agrees_with_the_schema() {
+    fn hand_written_parser_matches_the_schema() {
         let part = |index, records: &'static [u8], aborted: usize| PartitionData {
             partition_index: index,
             error_code: 3,
@@ -271,7 +272,7 @@ mod tests {
         read_answer(&out, |index, code, records| seen.push((index, code, records.to_vec()))).unwrap();
         assert_eq!(seen, [(0, 3, b"abc".to_vec()), (5, 3, vec![]), (1, 3, b"z".to_vec())]);
         for cut in 0..out.len() {
-            assert!(read_answer(&out[..cut], |_, _, _| ()).is_err(), "cut at {cut}");
+            assert!(read_answer(&out[..cut], |_, _, _| ()).is_err(), "truncated at {cut}");
         }
     }
 }

@@ -1,5 +1,5 @@
-//! What the kernel alone takes for a gigabyte: received, checksummed and written to a file; sent from a file. A broker
-//! that does more than this per byte has that much left to lose.
+//! Measures the kernel's own cost per gigabyte: to receive, checksum and write data to a file, and to send data from a
+//! file. This is the lower bound for a broker, and anything above it is overhead.
 
 use std::fs::{File, OpenOptions};
 use std::io::{self, Write as _};
@@ -16,44 +16,44 @@ use serde::Serialize;
 
 use super::{Progress, filler};
 
-/// Bytes of one read and one write; the size that costs the least a gigabyte.
+/// Size of each read and write. This size has the lowest cost per gigabyte.
 const READ: usize = 256 * 1024;
-/// Bytes of one `sendfile`.
+/// Size of each `sendfile` call.
 const SEND: usize = 1024 * 1024;
 
-/// What to measure.
+/// Options for the kernel baseline benchmark.
 #[derive(Clone, Debug)]
 pub struct FloorBench {
-    /// Bytes each way.
+    /// Bytes to transfer in each direction.
     pub bytes: u64,
-    /// Where the file goes; the disk that the broker's log would be on.
+    /// Directory for the temporary file. Use the disk that would hold the broker's log.
     pub dir: PathBuf,
 }
 
-/// One way.
+/// Results for one direction.
 #[derive(Clone, Copy, Debug, Serialize)]
 pub struct FloorWay {
-    /// Bytes that went.
+    /// Bytes transferred.
     pub bytes: u64,
-    /// Seconds.
+    /// Elapsed time, in seconds.
     pub seconds: f64,
-    /// Bytes a second.
+    /// Bytes per second.
     pub bytes_per_second: f64,
-    /// User and system time of the thread on the broker's side, for 10^9 bytes.
+    /// User and system CPU time of the server thread, in seconds per 10^9 bytes.
     pub cpu_seconds_per_gb: f64,
 }
 
-/// Both ways.
+/// Results of the kernel baseline benchmark.
 #[derive(Clone, Copy, Debug, Serialize)]
 pub struct FloorReport {
-    /// Receive, CRC-32C, write to the page cache.
+    /// Inbound: receive, compute CRC-32C and write to the page cache.
     #[serde(rename = "in")]
     pub inward: FloorWay,
-    /// `sendfile` from the page cache.
+    /// Outbound: `sendfile` from the page cache.
     pub out: FloorWay,
 }
 
-/// A file that goes with its value.
+/// A temporary file that is removed on drop.
 struct Scratch {
     file: File,
     path: PathBuf,
@@ -61,15 +61,15 @@ struct Scratch {
 
 impl Drop for Scratch {
     fn drop(&mut self) {
-        // It is this process's own file; if it cannot be removed, whoever looks will find it under its telling name.
+        // Ignore errors: the name of a leftover file shows where it came from.
         let _ = std::fs::remove_file(&self.path);
     }
 }
 
-/// Measures both ways over one loopback connection each. `progress` counts bytes, twice `bytes` in all.
+/// Measures both directions, each over one loopback connection. `progress` counts bytes, up to twice `bytes`.
 ///
 /// # Errors
-/// When the file or the sockets fail.
+/// Returns an error if file or socket I/O fails.
 pub fn floor(bench: &FloorBench, progress: &Progress) -> io::Result<FloorReport> {
     let path = bench.dir.join(format!("logbus-bench-floor-{}.tmp", std::process::id()));
     let file = OpenOptions::new().read(true).write(true).create_new(true).open(&path)?;
@@ -87,7 +87,7 @@ pub fn floor(bench: &FloorBench, progress: &Progress) -> io::Result<FloorReport>
     Ok(FloorReport { inward, out })
 }
 
-/// Runs a client and a server on the two ends of a connection; the server's thread is measured.
+/// Runs a client and a server over a loopback connection and measures the CPU time of the server thread.
 fn over_loopback(
     bytes: u64,
     client: impl FnOnce(TcpStream) -> io::Result<()> + Send,
@@ -103,7 +103,7 @@ fn over_loopback(
             let before = thread_cpu();
             server(stream).map(|()| thread_cpu().saturating_sub(before))
         });
-        let lost = |_| io::Error::other("a thread ended early");
+        let lost = |_| io::Error::other("a benchmark thread panicked");
         let cpu = measured.join().map_err(lost)?;
         client.join().map_err(lost)??;
         cpu
@@ -137,7 +137,8 @@ fn receive_and_write(stream: &TcpStream, file: &File, bytes: u64, progress: &Pro
     let mut buffer = Vec::with_capacity(READ);
     let (mut at, mut sums) = (0, 0u64);
     while at < bytes {
-        // Whole blocks, as a broker's batches are: a write for each little read would measure the sender's timing.
+        // Write whole blocks, as a broker writes whole batches. A write for each short read would measure the sender's
+        // timing.
         while buffer.len() < READ && at + (buffer.len() as u64) < bytes {
             if recv(stream, spare_capacity(&mut buffer), RecvFlags::empty())?.0 == 0 {
                 return Err(io::ErrorKind::UnexpectedEof.into());
@@ -149,7 +150,7 @@ fn receive_and_write(stream: &TcpStream, file: &File, bytes: u64, progress: &Pro
         progress.add(buffer.len() as u64);
         buffer.clear();
     }
-    // Used, so that no compiler leaves the checksums out.
+    // Prevent the compiler from optimizing the checksums away.
     std::hint::black_box(sums);
     Ok(())
 }
@@ -180,7 +181,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn both_ways_carry_every_byte_and_leave_no_file_behind() {
+    fn transfers_every_byte_and_removes_the_file() {
         let dir = tempfile::tempdir().unwrap();
         let bench = FloorBench { bytes: 3_000_001, dir: dir.path().to_owned() };
         let progress = Progress::default();

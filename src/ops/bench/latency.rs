@@ -1,5 +1,7 @@
-//! How long a record takes, at a fixed rate, from the moment it was due to be sent: a slow answer does not hold up the
-//! next record, so that what waits is measured too.
+//! Measures latency at a fixed rate.
+//!
+//! Latency starts at a record's scheduled send time, and a slow response does not delay the next record. Queueing time
+//! is therefore included, which avoids coordinated omission.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
@@ -17,52 +19,53 @@ use logbus_model::ErrorCode;
 use logbus_wire::api::ApiKey;
 use logbus_wire::compression::Compression;
 
-/// What to measure.
+/// Options for the latency benchmark.
 #[derive(Clone, Debug)]
 pub struct LatencyBench {
-    /// The topic; the records go to its first partition. Nobody else may write to it meanwhile.
+    /// Topic whose first partition receives the records. No other producer may write to it during the run.
     pub topic: String,
-    /// Records a second.
+    /// Records per second.
     pub rate: f64,
-    /// Records that leave together, as a batch and a request.
+    /// Records per batch. Each batch is one request.
     pub batch_records: u64,
-    /// How long to send.
+    /// Duration of the run.
     pub duration: Duration,
-    /// Bytes of a value.
+    /// Size of each value, in bytes.
     pub record_size: usize,
-    /// 1, or -1 for all in sync.
+    /// Producer `acks`: 1, or -1 for all in-sync replicas.
     pub acks: i16,
-    /// How many read the records back, each all of them.
+    /// Number of consumers. Each one reads every record.
     pub consumers: usize,
-    /// The broker's process, to tell what it spent.
+    /// Process ID of the broker, for measuring its resource usage.
     pub broker_pid: Option<u32>,
 }
 
-/// What came of it.
+/// Results of the latency benchmark.
 #[derive(Clone, Debug, Serialize)]
 pub struct LatencyReport {
     /// Records sent and acknowledged.
     pub sent: u64,
-    /// Records read back, by all consumers together.
+    /// Total records received by all consumers.
     pub received: u64,
-    /// How many read them back.
+    /// Number of consumers.
     pub consumers: usize,
-    /// From when a record was due to its acknowledgement.
+    /// Latency from the scheduled send time to the acknowledgement.
     pub ack: Percentiles,
-    /// From when a record was due to its arrival at a consumer, over all of them.
+    /// Latency from the scheduled send time to arrival at a consumer, over all consumers.
     pub end_to_end: Percentiles,
-    /// What the broker spent, if its process is known.
+    /// Resource usage of the broker, if its process ID was given.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub broker: Option<Spent>,
 }
 
-/// How long the reader waits for the last records after they were acknowledged.
+/// Time that a consumer waits for the remaining records after all have been acknowledged.
 const LAST_CALL: Duration = Duration::from_secs(10);
 
-/// Sends at the rate, reads back, and measures both ways. Blocks the thread; `progress` counts acknowledged records.
+/// Produces at a fixed rate, consumes the records, and measures acknowledgement and end-to-end latency. Blocks the
+/// thread. `progress` counts acknowledged records.
 ///
 /// # Errors
-/// [`ClientError`] with the first refusal, or when others wrote to the partition meanwhile.
+/// Returns [`ClientError`] on the first error response, or if another producer writes to the partition during the run.
 pub async fn latency(cluster: &Cluster, bench: &LatencyBench, progress: &Progress) -> Result<LatencyReport> {
     let topic = ready_topic(cluster, &bench.topic).await?;
     let Some(first) = topic.partitions.first() else {
@@ -70,7 +73,7 @@ pub async fn latency(cluster: &Cluster, bench: &LatencyBench, progress: &Progres
     };
     let (partition, leader) = (first.index, first.leader);
     let address = cluster.connection(Target::Broker(leader)).await?.address().to_owned();
-    // Where the first record will stand, and so which record stands where: the n-th at this offset plus n.
+    // Record n gets offset `base + n`, which lets consumers identify it.
     let base = if bench.consumers > 0 { end_of(cluster, &bench.topic, partition).await? } else { 0 };
     let per_batch = bench.batch_records.max(1);
     let batches = ((bench.rate * bench.duration.as_secs_f64()).round() as u64).div_ceil(per_batch).max(1);
@@ -82,7 +85,7 @@ pub async fn latency(cluster: &Cluster, bench: &LatencyBench, progress: &Progres
     let readers = (0..bench.consumers).map(|_| Socket::open(&address, ApiKey::Fetch, cluster.config()));
     let readers = readers.collect::<Result<Vec<_>>>()?;
     let broker = bench.broker_pid.map(Meter::start).transpose()?;
-    // Not at once: the readers' first fetches shall be waiting when the first record comes.
+    // Start after a delay, so that the consumers' first fetches are already waiting when the first record arrives.
     let started = Instant::now() + Duration::from_millis(50);
     let due = |batch: u64| started + Duration::from_secs_f64((batch * per_batch) as f64 / bench.rate);
     let all_acked = AtomicBool::new(false);
@@ -123,7 +126,7 @@ pub async fn latency(cluster: &Cluster, bench: &LatencyBench, progress: &Progres
     })
 }
 
-/// What goes out: which record stands where.
+/// The offsets and batch sizes of the records to produce.
 #[derive(Clone, Copy)]
 struct Sent {
     /// Offset of the first record.
@@ -142,7 +145,7 @@ async fn end_of(cluster: &Cluster, topic: &str, partition: i32) -> Result<i64> {
     }
 }
 
-/// Reads the acknowledgements; where the records are read back, holds every offset against the one expected.
+/// Reads the Produce responses. If the records are also consumed, checks that each batch has the expected offset.
 fn read_acks(
     mut socket: Socket,
     sent: Sent,
@@ -156,13 +159,15 @@ fn read_acks(
         latencies.record_for(due(n).elapsed(), sent.per_batch);
         progress.add(sent.per_batch);
         if read_back && sent.base + (n * sent.per_batch) as i64 != offset {
-            return Err(ClientError::Config("others write to the partition: its offsets do not follow ours".into()));
+            return Err(ClientError::Config(
+                "unexpected offset: another producer is writing to the partition; use a dedicated topic".into(),
+            ));
         }
     }
     Ok(latencies)
 }
 
-/// Reads the records back. Gives up some time after all were acknowledged.
+/// Consumes the produced records. Gives up [`DRAIN_TIMEOUT`] after the last acknowledgement.
 fn read_back(
     mut fetcher: Fetcher,
     sent: Sent,
@@ -175,7 +180,7 @@ fn read_back(
     while received < sent.batches * sent.per_batch {
         fetcher.fetch(|_, header| {
             let now = Instant::now();
-            // Batches come back as they were sent.
+            // The broker returns the batches unchanged.
             if let Ok(n) = u64::try_from(header.base_offset.get() - sent.base)
                 && n / sent.per_batch < sent.batches
             {

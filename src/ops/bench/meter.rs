@@ -1,4 +1,4 @@
-//! What a broker's process spends, read from `/proc/PID`: only for a broker on the same machine.
+//! Reads a broker's resource usage from `/proc/PID`. The broker must run on the same host.
 
 use std::fs;
 
@@ -6,63 +6,63 @@ use serde::Serialize;
 
 use logbus_client::{ClientError, Result};
 
-/// A process that is watched.
+/// Measures the CPU and memory usage of a process.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Meter {
     pid: u32,
     cpu_at_start: f64,
 }
 
-/// What a broker spent on a load.
+/// A broker's resource usage during a benchmark.
 #[derive(Clone, Copy, Debug, Default, Serialize)]
 pub struct Spent {
-    /// User and system time of the process, seconds.
+    /// User and system CPU time of the process, in seconds.
     pub cpu_seconds: f64,
-    /// The same for 10^9 bytes on the wire.
+    /// CPU seconds per 10^9 bytes on the wire.
     pub cpu_seconds_per_gb: f64,
-    /// The same for 10^6 records.
+    /// CPU seconds per 10^6 records.
     pub cpu_seconds_per_million: f64,
-    /// Resident memory at the end, bytes.
+    /// Resident memory at the end of the run, in bytes.
     pub rss_bytes: u64,
-    /// The most that was resident since the process began, bytes.
+    /// Peak resident memory since the process started, in bytes.
     pub peak_rss_bytes: u64,
 }
 
-/// How a broker's memory grew with what it holds.
+/// A broker's memory growth during a benchmark.
 #[derive(Clone, Copy, Debug, Default, Serialize)]
 pub struct Growth {
-    /// Resident memory before, bytes.
+    /// Resident memory before the run, in bytes.
     pub rss_before_bytes: u64,
-    /// Resident memory after, bytes.
+    /// Resident memory after the run, in bytes.
     pub rss_after_bytes: u64,
-    /// User and system time meanwhile, seconds.
+    /// User and system CPU time while idle, in seconds.
     pub cpu_seconds: f64,
 }
 
 impl Growth {
-    /// Bytes of each of `count` things.
+    /// Returns the growth per item in bytes, given `count` items.
     pub fn each(&self, count: u64) -> f64 {
         self.rss_after_bytes.saturating_sub(self.rss_before_bytes) as f64 / count.max(1) as f64
     }
 }
 
 impl Meter {
-    /// Begins to watch a process.
+    /// Starts measuring a process.
     pub(super) fn start(pid: u32) -> Result<Meter> {
         Ok(Meter { pid, cpu_at_start: cpu_seconds(pid)? })
     }
 
-    /// Watches this process, that is the client.
+    /// Starts measuring the current process, which is the client.
     pub(super) fn myself() -> Result<Meter> {
         Meter::start(std::process::id())
     }
 
-    /// CPU-seconds since the start.
+    /// Returns the CPU seconds used since the meter started.
     pub(super) fn cpu(&self) -> Result<f64> {
         Ok(cpu_seconds(self.pid)? - self.cpu_at_start)
     }
 
-    /// What was spent on so many bytes and records.
+    /// Returns the resource usage for a run that transferred `wire_bytes` and `records`.
     pub(super) fn spent(&self, wire_bytes: u64, records: u64) -> Result<Spent> {
         let cpu_seconds = self.cpu()?;
         let (rss_bytes, peak_rss_bytes) = memory(self.pid)?;
@@ -75,7 +75,7 @@ impl Meter {
         })
     }
 
-    /// Resident bytes now.
+    /// Returns the current resident memory in bytes.
     pub(super) fn resident(&self) -> Result<u64> {
         Ok(memory(self.pid)?.0)
     }
@@ -83,18 +83,18 @@ impl Meter {
 
 fn read(pid: u32, file: &str) -> Result<String> {
     let path = format!("/proc/{pid}/{file}");
-    fs::read_to_string(&path).map_err(|e| ClientError::Config(format!("cannot watch process {pid}: {path}: {e}")))
+    fs::read_to_string(&path).map_err(|e| ClientError::Config(format!("cannot measure process {pid}: {path}: {e}")))
 }
 
 fn cpu_seconds(pid: u32) -> Result<f64> {
     let stat = read(pid, "stat")?;
-    // The command's name is in brackets and may hold anything; user and system time are fields 14 and 15.
+    // The command name is in parentheses and may contain any character. User and system time are fields 14 and 15.
     let fields: Vec<&str> = stat.rsplit(')').next().unwrap_or_default().split_ascii_whitespace().collect();
     let ticks = |n: usize| fields.get(n - 3).and_then(|text| text.parse::<u64>().ok()).unwrap_or(0);
     Ok((ticks(14) + ticks(15)) as f64 / rustix::param::clock_ticks_per_second() as f64)
 }
 
-/// Resident bytes, and the most there ever were.
+/// Returns the current and peak resident memory in bytes.
 fn memory(pid: u32) -> Result<(u64, u64)> {
     let status = read(pid, "status")?;
     let kib = |name: &str| {
@@ -109,7 +109,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_process_that_is_there_can_be_watched_and_one_that_is_not_is_named() {
+    fn measures_a_live_process_and_reports_a_missing_one() {
         let meter = Meter::myself().unwrap();
         let spent = meter.spent(1_000_000_000, 1_000_000).unwrap();
         assert!(spent.rss_bytes > 0 && spent.peak_rss_bytes >= spent.rss_bytes);

@@ -1,5 +1,5 @@
-//! A broker that answers at once and stores nothing: what a client can reach when the broker costs nothing but its
-//! sockets. Every topic exists, with as many partitions as asked for.
+//! A broker that responds immediately and stores nothing. It shows the maximum that a client can reach when the only
+//! server cost is socket I/O. Every topic exists, with a configurable number of partitions.
 
 use std::io;
 use std::net::SocketAddr;
@@ -19,18 +19,18 @@ use logbus_wire::messages::metadata::{
 use logbus_wire::messages::produce::{PartitionProduceResponse, ProduceRequest, ProduceResponse, TopicProduceResponse};
 use logbus_wire::schema::Message;
 
-/// The node id that it gives itself.
+/// Node ID of the null broker.
 const NODE: i32 = 1;
-/// Bytes of one read; the broker's own.
+/// Size of each read, the same as in the real broker.
 const READ: usize = 256 * 1024;
-/// A length above this ends the connection (`socket.request.max.bytes`).
+/// Maximum request size (`socket.request.max.bytes`). A larger request closes the connection.
 const MAX_FRAME: usize = 100 * 1024 * 1024;
 
-/// What it serves. Produce is announced from version 0 on, as Kafka does: old clients look for that.
+/// Supported APIs and versions. Like Kafka, this advertises Produce from version 0, because old clients check for it.
 const SERVED: [(ApiKey, i16, i16); 4] =
     [(ApiKey::Produce, 0, 12), (ApiKey::Metadata, 0, 12), (ApiKey::ApiVersions, 0, 4), (ApiKey::InitProducerId, 0, 4)];
 
-/// A bound null broker.
+/// A null broker that is bound to an address.
 #[derive(Debug)]
 pub struct NullBroker {
     socket: TcpListener,
@@ -39,31 +39,31 @@ pub struct NullBroker {
 }
 
 impl NullBroker {
-    /// Binds `address`; every topic has `partitions` partitions.
+    /// Binds to `address`. Every topic has `partitions` partitions.
     ///
     /// # Errors
-    /// When the address cannot be bound.
+    /// Returns an error if the address cannot be bound.
     pub async fn bind(address: &str, partitions: i32) -> io::Result<NullBroker> {
         let socket = TcpListener::bind(address).await?;
         let address = socket.local_addr()?;
         Ok(NullBroker { socket, address, partitions })
     }
 
-    /// Where it listens.
+    /// Returns the listening address.
     pub const fn address(&self) -> SocketAddr {
         self.address
     }
 
-    /// Serves until dropped.
+    /// Serves clients until the future is dropped.
     ///
     /// # Errors
-    /// When no connection can be accepted.
+    /// Returns an error if accepting a connection fails.
     pub async fn serve(self) -> io::Result<()> {
         loop {
             let (stream, _) = self.socket.accept().await?;
             stream.set_nodelay(true)?;
             let connection = Connection { address: self.address, partitions: self.partitions, written: 0 };
-            // A client that breaks off or sends what is not served only loses its connection.
+            // A disconnect or an unsupported request affects only this connection.
             tokio::spawn(async move { drop(connection.serve(stream).await) });
         }
     }
@@ -72,7 +72,7 @@ impl NullBroker {
 struct Connection {
     address: SocketAddr,
     partitions: i32,
-    /// Records taken, so that offsets grow as a client expects of one partition.
+    /// Number of batches accepted. Used as the next offset, because clients expect offsets to increase.
     written: i64,
 }
 
@@ -99,7 +99,8 @@ impl Connection {
     fn answer(&mut self, frame: Bytes, out: &mut Vec<u8>) -> Result<(), DecodeError> {
         let mut input = Reader::new(frame);
         let header = RequestHeader::read(&mut input)?;
-        let unserved = || DecodeError::Unknown(format!("API key {} is not served here", header.api_key));
+        let unserved =
+            || DecodeError::Unknown(format!("API key {} is not supported by the null broker", header.api_key));
         let key = ApiKey::from_code(header.api_key).ok_or_else(unserved)?;
         let version = header.api_version;
         match key {

@@ -1,4 +1,4 @@
-//! What a partition costs a broker that has nothing to do with it.
+//! Measures the cost of idle partitions on a broker.
 
 use std::time::{Duration, Instant};
 
@@ -10,50 +10,52 @@ use crate::topics::{NewTopic, create, delete};
 use crate::{Refusal, Result};
 use logbus_client::Cluster;
 
-/// What to create.
+/// Options for the idle partitions benchmark.
 #[derive(Clone, Debug)]
 pub struct PartitionsBench {
-    /// Partitions in all.
+    /// Total number of partitions.
     pub partitions: u64,
-    /// Topics they belong to; the first ones have one more where it does not divide.
+    /// Number of topics. If the partitions do not divide evenly, the first topics get one extra.
     pub topics: u64,
-    /// What the topics' names begin with.
+    /// Prefix of the topic names.
     pub prefix: String,
-    /// Replicas of each.
+    /// Replication factor of each topic.
     pub replication_factor: i16,
-    /// How long to watch the idle broker.
+    /// Time for which to measure the idle broker.
     pub hold: Duration,
-    /// Whether the topics stay.
+    /// Whether to keep the topics after the run.
     pub keep: bool,
-    /// The broker's process, to tell how it grew.
+    /// Process ID of the broker, for measuring its memory growth.
     pub broker_pid: Option<u32>,
 }
 
-/// What came of it.
+/// Results of the idle partitions benchmark.
 #[derive(Clone, Copy, Debug, Serialize)]
 pub struct PartitionsReport {
     /// Partitions created.
     pub partitions: u64,
     /// Topics created.
     pub topics: u64,
-    /// Seconds until all were created and described.
+    /// Seconds until all topics were created and described.
     pub seconds: f64,
-    /// Seconds the broker was watched afterwards.
+    /// Seconds for which the idle broker was measured.
     pub held_seconds: f64,
-    /// How the broker grew; its CPU is that of the time it was watched.
+    /// Memory growth of the broker, and its CPU time while idle.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub broker: Option<Growth>,
-    /// Bytes of a partition, of that growth.
+    /// Memory growth per partition, in bytes.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub bytes_per_partition: Option<f64>,
 }
 
-/// Topics of one request.
+/// Maximum number of topics per request.
 const AT_ONCE: usize = 500;
-/// Partitions of one request: what a controller takes in one step (`QuorumController.MAX_RECORDS_PER_USER_OP`).
+/// Maximum number of partitions per request, which is the controller's limit for one operation
+/// (`QuorumController.MAX_RECORDS_PER_USER_OP`).
 const PARTITIONS_AT_ONCE: u64 = 10_000;
 
-/// Cuts the topics into requests. A topic that is too large by itself goes alone, to be refused for what it is.
+/// Splits the topics into requests. A topic that exceeds the limit on its own is sent alone, so that the controller's
+/// error refers to that topic.
 fn requests(mut topics: &[NewTopic]) -> Vec<&[NewTopic]> {
     let mut requests = Vec::new();
     while !topics.is_empty() {
@@ -70,10 +72,11 @@ fn requests(mut topics: &[NewTopic]) -> Vec<&[NewTopic]> {
     requests
 }
 
-/// Creates topics, waits until the cluster shows them all, watches, and deletes them. `progress` counts partitions.
+/// Creates topics, waits until they appear in the metadata, measures the idle broker and deletes them. `progress`
+/// counts partitions.
 ///
 /// # Errors
-/// [`crate::OpsError`] with the first refusal.
+/// Returns [`crate::OpsError`] on the first error response.
 pub async fn partitions(cluster: &Cluster, bench: &PartitionsBench, progress: &Progress) -> Result<PartitionsReport> {
     let before = bench.broker_pid.map(Meter::start).transpose()?.map(|meter| meter.resident()).transpose()?;
     let count = bench.topics.clamp(1, bench.partitions.max(1));
@@ -128,7 +131,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_request_asks_for_no_more_than_a_controller_takes() {
+    fn requests_stay_within_the_controller_limit() {
         let topics = |sizes: &[i32]| -> Vec<NewTopic> {
             sizes.iter().map(|&n| NewTopic { partitions: Some(n), ..Default::default() }).collect()
         };

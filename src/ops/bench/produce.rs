@@ -1,4 +1,4 @@
-//! How fast a cluster takes records.
+//! Measures producer throughput.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::mpsc;
@@ -19,66 +19,66 @@ use logbus_wire::compression::Compression;
 use logbus_wire::messages::api_versions::ApiVersionsRequest;
 use logbus_wire::messages::produce::{PartitionProduceData, ProduceRequest, TopicProduceData};
 
-/// The last version in which a request ends in its records, so that they can follow a prepared head uncopied. Kafka 4
-/// serves it.
+/// The last Produce version in which the records are the final field, so that they can follow a prebuilt prefix without
+/// a copy. Kafka 4 supports it.
 pub(super) const PRODUCE_VERSION: i16 = 8;
 
-/// What to send.
+/// Options for the produce benchmark.
 #[derive(Clone, Debug)]
 pub struct ProduceBench {
-    /// The topic; its partitions take turns.
+    /// Topic to write to. Batches go to its partitions round-robin.
     pub topic: String,
-    /// Records in all.
+    /// Total number of records.
     pub records: u64,
-    /// Stop after this time, whatever was sent.
+    /// Time after which to stop, even if records remain.
     pub duration: Option<Duration>,
-    /// Bytes of a value.
+    /// Size of each value, in bytes.
     pub record_size: usize,
-    /// Records of a batch, which is a request.
+    /// Records per batch. Each batch is one request.
     pub batch_records: usize,
-    /// Codec of the batches.
+    /// Compression codec of the batches.
     pub compression: Compression,
-    /// 0, 1, or -1 for all in sync.
+    /// Producer `acks`: 0, 1, or -1 for all in-sync replicas.
     pub acks: i16,
-    /// Requests under way at once on one connection.
+    /// Maximum number of in-flight requests per connection.
     pub in_flight: usize,
-    /// Connections, each with a thread.
+    /// Number of connections, each with its own thread.
     pub connections: usize,
-    /// Records a second over all connections; as fast as it goes when not given. Latency then counts from the moment
-    /// a request was due, not from when it could be sent.
+    /// Target records per second over all connections, or `None` for no limit. With a rate, latency starts at a
+    /// request's scheduled send time instead of its actual send time.
     pub rate: Option<f64>,
-    /// The broker's process, to tell what it spent.
+    /// Process ID of the broker, for measuring its resource usage.
     pub broker_pid: Option<u32>,
 }
 
-/// What came of it.
+/// Results of the produce benchmark.
 #[derive(Clone, Debug, Serialize)]
 pub struct ProduceReport {
     /// Records acknowledged (sent, with acks=0).
     pub records: u64,
-    /// Bytes of their values.
+    /// Total size of the values, in bytes.
     pub bytes: u64,
     /// Bytes of the batches on the wire.
     pub wire_bytes: u64,
-    /// Seconds from the first request to the last answer.
+    /// Seconds from the first request to the last response.
     pub seconds: f64,
-    /// Records a second.
+    /// Records per second.
     pub records_per_second: f64,
-    /// Bytes of values a second.
+    /// Value bytes per second.
     pub bytes_per_second: f64,
-    /// From sending a request, or from when it was due, to its answer.
+    /// Latency from a request's actual or scheduled send time to its response.
     pub latency: Percentiles,
-    /// CPU-seconds of this process.
+    /// CPU time of this process, in seconds.
     pub client_cpu_seconds: f64,
-    /// What the broker spent, if its process is known.
+    /// Resource usage of the broker, if its process ID was given.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub broker: Option<Spent>,
 }
 
-/// Sends prebuilt batches and waits for every answer. Blocks the thread; `progress` counts records.
+/// Sends prebuilt batches and waits for every response. Blocks the thread. `progress` counts records.
 ///
 /// # Errors
-/// [`ClientError`] with the first refusal.
+/// Returns [`ClientError`] on the first error response.
 pub async fn produce(cluster: &Cluster, bench: &ProduceBench, progress: &Progress) -> Result<ProduceReport> {
     let shares = shares(cluster, &bench.topic, bench.connections.max(1)).await?;
     let batch = batch(bench.record_size, bench.batch_records, bench.compression)?;
@@ -137,7 +137,7 @@ pub async fn produce(cluster: &Cluster, bench: &ProduceBench, progress: &Progres
     })
 }
 
-/// What the connections of a run share.
+/// State shared by all connections of a run.
 struct Plan<'a> {
     per_batch: u64,
     batches: u64,
@@ -148,14 +148,15 @@ struct Plan<'a> {
 }
 
 impl Plan<'_> {
-    /// Claims the next batch of all; `false` when none is left or time is up.
+    /// Claims the next batch. Returns `false` if no batches remain or the time is up.
     fn claim(&self) -> bool {
         self.until.is_none_or(|until| Instant::now() < until)
             && self.next.fetch_add(1, Ordering::Relaxed) < self.batches
     }
 }
 
-/// Keeps `in_flight` requests under way on one connection, or sends at this connection's `rate` what nobody answers.
+/// Keeps `in_flight` requests outstanding on one connection. With acks=0 there are no responses, so it sends at this
+/// connection's `rate`.
 fn closed_loop(
     mut socket: Socket,
     frames: &mut [Frame],
@@ -191,13 +192,14 @@ fn closed_loop(
         }
     }
     if bench.acks == 0 {
-        // Answers come in the order of the requests: when this one is here, everything before it has been taken.
+        // Responses arrive in request order, so this response confirms that the broker has processed every earlier
+        // request.
         socket.ask(&ApiVersionsRequest::default(), 0)?;
     }
     Ok((sent, latencies))
 }
 
-/// Sends every request when it is due, however late the answers are; a second thread reads them.
+/// Sends each request at its scheduled time, even if responses are late. A second thread reads the responses.
 fn open_loop(
     socket: Socket,
     frames: &mut [Frame],
@@ -239,7 +241,7 @@ fn open_loop(
     })
 }
 
-/// Reads one answer; the base offset.
+/// Reads one Produce response and returns its base offset.
 pub(super) fn check(socket: &mut Socket) -> Result<i64> {
     let answer = Bytes::copy_from_slice(socket.answer("Produce")?);
     let answer = socket.decode::<ProduceRequest>(answer, PRODUCE_VERSION)?;
@@ -250,8 +252,8 @@ pub(super) fn check(socket: &mut Socket) -> Result<i64> {
     Ok(part.map_or(-1, |p| p.base_offset))
 }
 
-/// Lets this thread's sleeps end within microseconds of their time; where that is refused, they end later, and what
-/// is late counts as latency.
+/// Minimizes this thread's timer slack, so that sleeps end within microseconds of their deadline. If the call fails,
+/// sleeps end later and the delay counts as latency.
 pub(super) fn prompt_sleeps() {
     let _ = rustix::thread::set_current_timer_slack(std::num::NonZeroU64::new(1));
 }
@@ -271,16 +273,17 @@ fn frames(client: &str, bench: &ProduceBench, share: &Share, batch: &Bytes) -> V
         .collect()
 }
 
-/// A request with one batch for one partition.
+/// Builds a Produce request with one batch for one partition.
 pub(super) fn frame(client: &str, topic: &str, partition: i32, acks: i16, batch: Bytes) -> Frame {
-    // Empty records end the request in a length of four bytes, which the batch's takes the place of.
+    // With empty records, the request ends with a four-byte length, which `Frame::new` overwrites with the length of
+    // the batch.
     let data = PartitionProduceData { index: partition, records: Some(Bytes::new()) };
     let topic = TopicProduceData { name: topic.to_owned(), partition_data: vec![data], ..Default::default() };
     let request = ProduceRequest { acks, timeout_ms: 30_000, topic_data: vec![topic], ..Default::default() };
     Frame::new(client, &request, PRODUCE_VERSION, batch)
 }
 
-/// A batch of equal records.
+/// Builds a batch of identical records.
 pub(super) fn batch(record_size: usize, records: usize, compression: Compression) -> Result<Bytes> {
     let mut builder = BatchBuilder::new(BuilderOptions { compression, ..BuilderOptions::default() });
     let value = filler(record_size);

@@ -1,4 +1,4 @@
-//! A plain blocking socket that speaks frames, with nothing between the caller and the system calls.
+//! A blocking socket that sends and receives Kafka frames with direct system calls.
 
 use std::io::{self, IoSlice, Write as _};
 use std::net::{TcpStream, ToSocketAddrs as _};
@@ -15,9 +15,9 @@ use logbus_wire::codec::{Reader, Writer};
 use logbus_wire::header::{RequestHeader, read_response_header};
 use logbus_wire::schema::{Message, Request};
 
-/// Bytes of one read.
+/// Size of each read.
 const INBOX: usize = 1024 * 1024;
-/// How long an answer may take before the run ends with an error.
+/// Time to wait for a response before the run fails.
 const PATIENCE: Duration = Duration::from_secs(60);
 
 /// A connection to one broker.
@@ -25,14 +25,14 @@ const PATIENCE: Duration = Duration::from_secs(60);
 pub(super) struct Socket {
     stream: TcpStream,
     address: String,
-    /// The name that requests go out under.
+    /// Client ID for requests.
     pub(super) client: Arc<str>,
-    /// Received bytes; those before `at` are used up.
+    /// Receive buffer. The bytes before `position` have been consumed.
     inbox: Vec<u8>,
     at: usize,
 }
 
-/// A request whose bytes are ready: everything before the part that is shared between requests.
+/// An encoded request: its own `head`, followed by a `tail` that is shared between requests.
 #[derive(Clone, Debug)]
 pub(super) struct Frame {
     head: Vec<u8>,
@@ -40,7 +40,7 @@ pub(super) struct Frame {
 }
 
 impl Frame {
-    /// Encodes `request` in the name of `client`. It ends in the bytes of `tail`, which are not copied.
+    /// Encodes `request` with the client ID `client`. The frame ends with `tail`, which is not copied.
     pub(super) fn new<R: Request>(client: &str, request: &R, version: i16, tail: Bytes) -> Frame {
         let mut head = Writer::new();
         head.extend_from_slice(&[0; 4]);
@@ -64,12 +64,12 @@ impl Frame {
 }
 
 impl Socket {
-    /// Connects, to send requests of one kind.
+    /// Opens a connection for requests with the API key `key`.
     pub(super) fn open(address: &str, key: ApiKey, config: &ClientConfig) -> Result<Socket> {
         config.guard.check_key(key)?;
         if config.security.protocol() != "PLAINTEXT" {
-            let text = "the bench measures PLAINTEXT listeners only: kafka-producer-perf-test and \
-                        kafka-consumer-perf-test measure the others";
+            let text = "logbus bench supports only PLAINTEXT listeners: use kafka-producer-perf-test or \
+                 kafka-consumer-perf-test for other security protocols";
             return Err(ClientError::Config(text.into()));
         }
         let unreachable = |e: io::Error| ClientError::Unreachable { tried: vec![(address.to_owned(), e.to_string())] };
@@ -93,7 +93,7 @@ impl Socket {
         Err(unreachable(last))
     }
 
-    /// A second handle on the same connection, for a thread that only reads or only writes.
+    /// Returns a second handle to the connection, so that one thread can read while another writes.
     pub(super) fn twin(&self) -> Result<Socket> {
         let stream = self.stream.try_clone().map_err(|e| self.lost("cloning a socket", &e))?;
         let (address, client) = (self.address.clone(), Arc::clone(&self.client));
@@ -115,7 +115,7 @@ impl Socket {
         result.map_err(|e| self.lost("sending", &e))
     }
 
-    /// The next answer, without its length; valid until the next call.
+    /// Reads the next response, without its length prefix. The slice is valid until the next call.
     pub(super) fn answer(&mut self, during: &'static str) -> Result<&[u8]> {
         let lost = |this: &Socket, e: io::Error| Err(this.lost(during, &e));
         loop {
@@ -145,14 +145,14 @@ impl Socket {
         }
     }
 
-    /// One small request and its decoded answer.
+    /// Sends a small request and returns the decoded response.
     pub(super) fn ask<R: Request>(&mut self, request: &R, version: i16) -> Result<R::Response> {
         self.send(&mut Frame::new(&self.client, request, version, Bytes::new()), 0)?;
         let answer = Bytes::copy_from_slice(self.answer(R::KEY.name())?);
         self.decode::<R>(answer, version)
     }
 
-    /// Decodes an answer to `R`.
+    /// Decodes a response to `R`.
     pub(super) fn decode<R: Request>(&self, answer: Bytes, version: i16) -> Result<R::Response> {
         let mut input = Reader::new(answer);
         read_response_header(&mut input, R::KEY, version)
@@ -165,7 +165,7 @@ impl Socket {
     }
 }
 
-/// What the bench calls itself: its own name, unless `client.id` gives it one, such as that of a client with a quota.
+/// Returns the client ID for the benchmark: `logbus-bench`, unless `client.id` is set, for example to test a quota.
 pub(super) fn client_of(config: &ClientConfig) -> Arc<str> {
     let is_given = config.client_id != ClientConfig::new(Vec::new()).client_id;
     if is_given { config.client_id.as_str().into() } else { "logbus-bench".into() }

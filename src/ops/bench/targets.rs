@@ -1,15 +1,15 @@
-//! Where the load goes: the partitions of a topic, shared among connections to their leaders.
+//! Assigns the partitions of a topic to connections to their leaders.
 
 use std::collections::BTreeMap;
 
 use logbus_client::{Backoff, ClientError, Cluster, Isolation, OffsetAt, Result, Target, Topic};
 
-/// What one connection loads.
+/// The broker and partitions that one connection uses.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Share {
     /// The leader's `host:port`.
     pub(super) address: String,
-    /// Its partitions.
+    /// Partitions assigned to the connection.
     pub(super) partitions: Vec<i32>,
 }
 
@@ -31,7 +31,7 @@ pub(super) async fn ready_topic(cluster: &Cluster, name: &str) -> Result<Topic> 
             Some((partition, end.err().filter(|&code| Cluster::is_leadership_error(code))?))
         });
         match unready {
-            // Listing the offsets may have found other leaders.
+            // Listing the offsets may have revealed new leaders.
             None => return cluster.topic(name, false).await,
             Some(_) if backoff.pause().await => {}
             Some((partition, code)) => return Err(ClientError::refused(format!("{name}-{partition}"), code, None)),
@@ -39,7 +39,7 @@ pub(super) async fn ready_topic(cluster: &Cluster, name: &str) -> Result<Topic> 
     }
 }
 
-/// Shares a topic's partitions among `connections` connections.
+/// Assigns a topic's partitions to `connections` connections.
 pub(super) async fn shares(cluster: &Cluster, topic: &str, connections: usize) -> Result<Vec<Share>> {
     let found = ready_topic(cluster, topic).await?;
     let mut by_leader: BTreeMap<i32, Vec<i32>> = BTreeMap::new();
@@ -54,8 +54,10 @@ pub(super) async fn shares(cluster: &Cluster, topic: &str, connections: usize) -
     Ok(deal(&leaders, connections))
 }
 
-/// Every leader gets a connection, whatever `connections` says; the connections of one leader take turns with its
-/// partitions, and where there are more connections than partitions several write to the same one.
+/// Distributes partitions over connections.
+///
+/// Every leader gets at least one connection, even if that exceeds `connections`. A leader's partitions are assigned
+/// round-robin to its connections. With more connections than partitions, several connections share a partition.
 fn deal(leaders: &[(String, Vec<i32>)], connections: usize) -> Vec<Share> {
     let mut shares = Vec::new();
     let count = connections.max(leaders.len());
@@ -83,7 +85,7 @@ mod tests {
     }
 
     #[test]
-    fn every_partition_has_a_connection_and_every_connection_a_partition() {
+    fn every_partition_has_a_connection_and_vice_versa() {
         let one = |a: &str, p: &[i32]| (a.to_owned(), p.to_vec());
         assert_eq!(dealt(&[("a", &[0, 1, 2])], 1), [one("a", &[0, 1, 2])]);
         assert_eq!(dealt(&[("a", &[0, 1, 2])], 2), [one("a", &[0, 2]), one("a", &[1])]);
@@ -92,7 +94,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn the_load_starts_only_when_the_leader_serves_a_new_topic() {
+    async fn waits_until_the_leader_serves_a_new_topic() {
         use logbus_client::scripted;
         use logbus_model::ErrorCode;
         use logbus_wire::api::ApiKey;

@@ -1,4 +1,4 @@
-//! What becomes of each record: it is sent, left for a later run, or found to be there already.
+//! Processes each source record: sends it, defers it to a later run, or finds that it was already copied.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -14,15 +14,15 @@ use logbus_client::{At, ClientError, Cluster, Isolation, OffsetAt, PartitionReco
 use logbus_model::TimestampMs;
 use logbus_wire::batch::Record;
 
-/// How often it is kept how far the copy is.
+/// Interval between checkpoints.
 const KEEP_EVERY: Duration = Duration::from_secs(1);
-/// How often it is looked whether to stop, while a rate holds the copy.
+/// Interval at which the stop flag is checked while the copy is rate limited.
 const LOOK_UP: Duration = Duration::from_millis(100);
-/// Offsets of a partition that are gone through at most before that is kept: among so many it has to be found out after a
-/// kill which were sent.
+/// Maximum number of offsets of a partition to process between checkpoints. This bounds the range that recovery must
+/// check after a kill.
 const UNKEPT: i64 = 100_000;
 
-/// A record out of its batch.
+/// An owned copy of a source record.
 struct Owned {
     from: i32,
     offset: i64,
@@ -33,46 +33,46 @@ struct Owned {
     headers: Vec<(Vec<u8>, Option<Vec<u8>>)>,
 }
 
-/// What is to become of a record that was read.
+/// The action to take for a source record.
 enum Step {
     Send(Owned),
-    /// The filter leaves it out, but the copy that was killed may have had another one.
+    /// The filter excludes the record, but the killed run may have used a different filter and sent it.
     Doubt(Owned),
-    /// It stays for a later run.
+    /// Defer the record at this offset to a later run.
     Leave(i64),
 }
 
-/// How it goes on.
+/// Whether the copy continues.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Next {
-    /// With the records that come now.
+    /// Continue with the next records.
     More,
-    /// Not at all: so many were asked for, or somebody stops it.
+    /// Stop, because the limit was reached or the user interrupted the copy.
     Enough,
-    /// Not at all: no more can be noted.
+    /// Stop, because the checkpoint cannot hold another offset range.
     OutOfRoom,
 }
 
-/// Carries records over, and keeps how far it is.
+/// Copies records and checkpoints its progress.
 pub(super) struct Carrier<'a> {
     pub(super) job: &'a Job,
     pub(super) producer: Producer,
-    /// The source's partitions, and what is done of them.
+    /// Progress of each source partition.
     pub(super) walks: BTreeMap<i32, Walk>,
-    /// Where the source's partitions end for this copy; `None` for nowhere.
+    /// End offsets of the source partitions for this pass, or `None` to copy indefinitely.
     pub(super) ends: Option<BTreeMap<i32, i64>>,
     pub(super) kept: State,
-    /// Whether this ends what a killed copy had begun.
+    /// Whether this pass recovers from a killed run.
     pub(super) repairs: bool,
-    /// What that one may have sent.
+    /// Records that the killed run may have sent.
     pub(super) tail: Tail,
-    /// Topics that put their own time into records.
+    /// Destination topics that use `LogAppendTime`.
     pub(super) own_time: BTreeSet<String>,
     pub(super) counts: Counts,
-    /// When the next record may go, by the rates.
+    /// Earliest time at which the rate limits allow the next record.
     pub(super) due: Instant,
     pub(super) last_kept: Instant,
-    /// Partitions of the topics that were met.
+    /// Partition counts of the destination topics seen so far.
     pub(super) targets: BTreeMap<String, i32>,
 }
 
@@ -85,13 +85,13 @@ impl Carrier<'_> {
         self.ends.as_ref().and_then(|ends| ends.get(&partition)).copied().unwrap_or(i64::MAX)
     }
 
-    /// Offsets between here and the ends.
+    /// Returns the number of offsets that remain before the end offsets.
     pub(super) fn left(&self) -> Option<u64> {
         let left = |(p, end): (&i32, &i64)| end - self.walks.get(p).map_or(*end, Walk::at);
         Some(self.ends.as_ref()?.iter().map(|item| u64::try_from(left(item)).unwrap_or(0)).sum())
     }
 
-    /// Deals with all records of an answer.
+    /// Processes the fetched records of one partition.
     pub(super) async fn take(&mut self, records: &PartitionRecords, stop: &AtomicBool) -> Result<Next> {
         let partition = records.partition;
         let (steps, next) = self.look(records)?;
@@ -111,19 +111,20 @@ impl Carrier<'_> {
         Ok(Next::More)
     }
 
-    /// Behind the last record there may be offsets without one, and so there may be where a log begins by now.
+    /// Advances a partition to `next`. Offsets may have no record, either after the last record or because the log
+    /// start offset has moved.
     pub(super) fn pass(&mut self, partition: i32, next: i64) {
         let next = next.min(self.end(partition));
         self.walk(partition).pass(next);
     }
 
-    /// Whether one more record can be sent, and it be noted.
+    /// Returns whether the checkpoint has space to record one more copied record.
     fn has_room(&self, partition: i32) -> bool {
         let walk = self.walks.get(&partition).filter(|walk| walk.has_gap());
         walk.is_none_or(|walk| self.job.resume.has_room(&walk.done()))
     }
 
-    /// Says what is to become of records that were read, and gives the offset behind them.
+    /// Decides the action for each fetched record. Also returns the offset that follows them.
     fn look(&mut self, records: &PartitionRecords) -> Result<(Vec<Step>, i64)> {
         let end = self.end(records.partition);
         let doubts = self.repairs && self.job.keeps_rest;
@@ -152,7 +153,7 @@ impl Carrier<'_> {
         Ok((steps, next))
     }
 
-    /// Does it; `false` when it was not done, as the copy shall end.
+    /// Performs one action. Returns `false` if it was not performed because the copy must stop.
     async fn carry(&mut self, partition: i32, step: Step, stop: &AtomicBool) -> Result<bool> {
         match step {
             Step::Send(record) => return self.send(record, stop).await,
@@ -168,7 +169,8 @@ impl Carrier<'_> {
         Ok(true)
     }
 
-    /// Learns a destination: how many partitions it has, and where they end before anything is sent there.
+    /// Returns the partition count of a destination topic. On first use, also records its log end offsets before
+    /// anything is sent.
     pub(super) async fn meet(&mut self, topic: &str) -> Result<i32> {
         if let Some(&count) = self.targets.get(topic) {
             return Ok(count);
@@ -178,7 +180,7 @@ impl Carrier<'_> {
         let found = self.job.destination.list_offsets(all.collect::<Vec<_>>(), Isolation::ReadUncommitted).await?;
         for (at, end) in found {
             let end = end.map_err(|code| {
-                ClientError::refused(format!("cannot find the end of {}-{}", at.0, at.1), code, None)
+                ClientError::refused(format!("cannot get the log end offset of {}-{}", at.0, at.1), code, None)
             })?;
             self.kept.ends.entry(at).or_insert(end.offset);
         }
@@ -189,14 +191,14 @@ impl Carrier<'_> {
         Ok(count)
     }
 
-    /// Whether the copy that was killed sent a record; it is done then.
+    /// Returns whether the killed run already sent the record, and if so marks it as done.
     async fn is_there(&mut self, record: &Owned, topic: String) -> Result<bool> {
         if self.tail.is_empty() {
             return Ok(false);
         }
         let count = self.meet(&topic).await?;
         let to = self.job.partitioning.target(topic, count, record.from, record.key.as_deref());
-        // Where a filter leaves records out, one that is missing says nothing of those behind it.
+        // With a filter, a missing record does not imply that later records are missing too.
         let print = record.print(!self.own_time.contains(&to.0));
         let is_there = self.tail.has(record.from, &to, print, !self.job.keeps_rest);
         if is_there {
@@ -206,12 +208,12 @@ impl Carrier<'_> {
         Ok(is_there)
     }
 
-    /// Sends a record; `false` when it was not, as the copy shall end.
+    /// Sends a record. Returns `false` if it was not sent because the copy must stop.
     async fn send(&mut self, mut record: Owned, stop: &AtomicBool) -> Result<bool> {
         let topic = std::mem::take(&mut record.to.0);
         let is_new = !self.targets.contains_key(&topic);
         let count = self.meet(&topic).await?;
-        // Without that, what is sent from here on could not be found after a kill.
+        // Checkpoint first. Otherwise, recovery could not find the records sent from here on.
         if is_new || self.kept.under_way.get(&record.from).is_none_or(|until| record.offset >= *until) {
             self.pass(record.from, record.offset);
             self.keep().await?;
@@ -244,7 +246,7 @@ impl Carrier<'_> {
         Ok(true)
     }
 
-    /// Finds what the copy that was killed may have sent.
+    /// Reads the records that the killed run may have sent.
     pub(super) async fn look_back(&mut self, stop: &AtomicBool) -> Result<()> {
         let topics: BTreeSet<String> = self.kept.ends.keys().map(|at| at.0.clone()).collect();
         for topic in topics {
@@ -256,11 +258,12 @@ impl Carrier<'_> {
         Ok(())
     }
 
-    /// Waits until the rate allows one more, while what was sent goes on its way; `false` when the copy shall end.
+    /// Waits until the rate limits allow another record, and drives the producer meanwhile. Returns `false` if the copy
+    /// must stop.
     async fn pace(&mut self, size: u64, stop: &AtomicBool) -> Result<bool> {
         let by_records = self.job.records_per_second.map_or(0.0, |rate| 1.0 / rate);
         let by_bytes = self.job.bytes_per_second.map_or(0.0, |rate| size as f64 / rate as f64);
-        // Time in which nothing came is not made up for, but the moment by which a sleep was too long is.
+        // Make up for oversleeping, but do not build up credit while the source is idle.
         let due = Instant::now().checked_sub(LOOK_UP).map_or(self.due, |late| self.due.max(late));
         self.due = due + Duration::from_secs_f64(by_records.max(by_bytes).min(1e9));
         while Instant::now() < due {
@@ -277,12 +280,13 @@ impl Carrier<'_> {
         Ok(!stop.load(Ordering::Acquire))
     }
 
-    /// [`Carrier::keep`], if it is time for it.
+    /// Calls [`Copier::checkpoint`] if the checkpoint interval has passed.
     pub(super) async fn keep_in_time(&mut self) -> Result<()> {
         if self.last_kept.elapsed() >= KEEP_EVERY { self.keep().await } else { Ok(()) }
     }
 
-    /// Waits for all that was sent, and keeps how far it is, and how far it may come before that is kept again.
+    /// Waits for all acknowledgements, then saves the progress and the offsets that the copy may reach before the next
+    /// checkpoint.
     pub(super) async fn keep(&mut self) -> Result<()> {
         for (p, walk) in &self.walks {
             let until = self.ends.as_ref().and_then(|ends| ends.get(p)).copied().unwrap_or(i64::MAX);
@@ -293,7 +297,7 @@ impl Carrier<'_> {
         self.save().await
     }
 
-    /// Keeps how far it is for good: nothing was sent that is not known.
+    /// Saves the final checkpoint, which records that every sent record is accounted for.
     pub(super) async fn end_in_order(&mut self) -> Result<()> {
         self.kept.end(self.walks.keys());
         self.save().await
@@ -304,7 +308,7 @@ impl Carrier<'_> {
             return Ok(());
         }
         self.producer.flush().await?;
-        // What another copy has sent there is still to be found.
+        // Records from an earlier run may still need to be found, so the saved end offsets must not advance.
         let owes = self.repairs || self.kept.under_way.keys().any(|p| !self.walks.contains_key(p));
         for delivery in self.producer.take_deliveries() {
             if let Ok(base) = delivery.result
@@ -316,10 +320,10 @@ impl Carrier<'_> {
             }
         }
         if self.kept.under_way.is_empty() {
-            // Whoever writes there from now on is another one.
+            // Anything written to the destination from now on comes from another producer.
             self.kept.ends.clear();
         }
-        // A repair that is cut short is made anew: what is done has to match where the destination ended then.
+        // An interrupted recovery starts over, because the saved progress must match the saved destination end offsets.
         let is_cut_short = self.repairs && self.walks.keys().any(|p| self.kept.under_way.contains_key(p));
         if !is_cut_short {
             self.kept.done.extend(self.walks.iter().map(|(p, walk)| (*p, walk.done())));
@@ -330,7 +334,7 @@ impl Carrier<'_> {
     }
 }
 
-/// Whether a topic puts its own time into records.
+/// Returns whether a topic has `message.timestamp.type=LogAppendTime`.
 async fn has_own_time(cluster: &Cluster, topic: &str) -> bool {
     let Ok(described) = configs::describe(cluster, &[Resource::topic(topic)], false).await else { return false };
     let entries = described.into_iter().filter_map(|one| one.result.ok()).flatten();

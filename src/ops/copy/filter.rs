@@ -1,25 +1,25 @@
-//! Which records are copied.
+//! Selects the records to copy.
 
 use logbus_java_regex::JavaRegex;
 use logbus_wire::batch::Record;
 
-/// All of these have to hold.
+/// Conditions on a record. A record is copied only if it meets all of them.
 #[derive(Clone, Debug, Default)]
 pub struct Filter {
-    /// The key is this.
+    /// Exact key.
     pub key: Option<String>,
-    /// The key matches.
+    /// Pattern that the key must match.
     pub key_regex: Option<JavaRegex>,
-    /// A header is there, with this value where one is given.
+    /// Headers that must be present, each with an optional exact value.
     pub headers: Vec<(String, Option<String>)>,
-    /// At or after this time, in milliseconds since 1970.
+    /// Minimum timestamp (inclusive), in milliseconds since the Unix epoch.
     pub since_ms: Option<i64>,
-    /// Before this time.
+    /// Maximum timestamp (exclusive).
     pub before_ms: Option<i64>,
 }
 
 impl Filter {
-    /// Whether a record is copied.
+    /// Returns whether the record meets all conditions.
     pub fn takes(&self, record: &Record<'_>) -> bool {
         let time = record.timestamp.0;
         self.since_ms.is_none_or(|since| time >= since)

@@ -1,4 +1,4 @@
-//! What is asked of a copy, and what it tells.
+//! Options and results of a copy.
 
 use std::collections::BTreeMap;
 
@@ -9,102 +9,101 @@ use super::route::{Partitioning, Route};
 use super::state::Resume;
 use logbus_client::{Cluster, ProducerConfig, StartAt};
 
-/// Where to end.
+/// The point at which a copy stops.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Until {
-    /// Where the source ends when the copy begins.
+    /// At the source's end offsets as of the start of the copy.
     End,
-    /// Nowhere: what comes is copied too.
+    /// Never: new records are copied as they arrive.
     Never,
 }
 
-/// What to copy, and how.
+/// Options for a copy.
 #[derive(Clone, Debug)]
 pub struct Job {
-    /// The cluster that is read.
+    /// Source cluster.
     pub source: Cluster,
-    /// The cluster that is written.
+    /// Destination cluster.
     pub destination: Cluster,
-    /// The topic that is read.
+    /// Source topic.
     pub from: String,
-    /// Where records go.
+    /// Rule for choosing the destination topic.
     pub route: Route,
-    /// Which partition they go to.
+    /// Rule for choosing the destination partition.
     pub partitioning: Partitioning,
-    /// Partitions that are read; `None` for all.
+    /// Source partitions, or `None` for all.
     pub partitions: Option<Vec<i32>>,
-    /// Where to begin, where nothing was kept.
+    /// Start position for partitions without a checkpoint.
     pub start: StartAt,
-    /// Where to end.
+    /// The point at which to stop.
     pub until: Until,
-    /// Which records.
+    /// Conditions that select the records to copy.
     pub filter: Filter,
-    /// Whether records that are left out, by the filter or for want of a route, stay for a later run. Otherwise they are
-    /// passed for good.
+    /// Whether filtered and unroutable records remain available to a later run. If not, they are skipped permanently.
     pub keeps_rest: bool,
-    /// Copies at most.
+    /// Maximum number of records to copy.
     pub limit: Option<u64>,
-    /// Records a second at most.
+    /// Maximum records per second.
     pub records_per_second: Option<f64>,
-    /// Bytes of records a second at most.
+    /// Maximum record bytes per second.
     pub bytes_per_second: Option<u64>,
-    /// Where it is kept how far it is.
+    /// Storage for checkpoints.
     pub resume: Resume,
-    /// How records are sent.
+    /// Producer configuration.
     pub producer: ProducerConfig,
-    /// Count, and send nothing.
+    /// Whether to count records without sending them.
     pub dry_run: bool,
 }
 
 impl Job {
-    /// Whether so much was copied as is asked for.
+    /// Returns whether `limit` records have been copied.
     pub(super) fn is_enough(&self, counts: Counts) -> bool {
         self.limit.is_some_and(|limit| counts.copied >= limit)
     }
 }
 
-/// What became of records.
+/// Record counts by outcome.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
 pub struct Counts {
     /// Records read.
     pub read: u64,
-    /// Records sent and acknowledged; with a dry run, those that would be.
+    /// Records sent and acknowledged or, in a dry run, records that would be sent.
     pub copied: u64,
-    /// Their bytes.
+    /// Total size of the copied records, in bytes.
     pub bytes: u64,
-    /// Records that the filter leaves out.
+    /// Records excluded by the filter.
     pub filtered: u64,
-    /// Records that an earlier run had sent when it was killed: found at the destination, and not sent again.
+    /// Records that a killed run had already sent. They were found at the destination and not sent again.
     pub already_there: u64,
-    /// Records whose headers do not say where they belong.
+    /// Records whose headers do not name a destination topic.
     pub unrouted: u64,
 }
 
-/// How it ended.
+/// The result of a copy.
 #[derive(Clone, Debug, Default, Serialize)]
 pub struct Report {
-    /// The topic that was read.
+    /// Source topic.
     pub from: String,
-    /// What became of its records.
+    /// Record counts by outcome.
     #[serde(flatten)]
     pub counts: Counts,
-    /// Whether it went on from where an earlier run was.
+    /// Whether the copy resumed from an earlier run's checkpoint.
     pub resumed: bool,
-    /// Whether it was ended before its time.
+    /// Whether the copy was interrupted before it finished.
     pub interrupted: bool,
-    /// Whether it ended since the group cannot note what is done behind any more records that are left out.
+    /// Whether the copy stopped because the group's offset metadata cannot hold another range of completed offsets.
     pub out_of_room: bool,
-    /// Offsets to go on from, by partition.
+    /// Offsets to resume from, by partition.
     pub next: BTreeMap<i32, i64>,
-    /// Milliseconds it took.
+    /// Elapsed time, in milliseconds.
     pub took_ms: u64,
 }
 
-/// How far it is.
+/// A progress update from a running copy.
 #[derive(Clone, Copy, Debug)]
 pub struct Seen {
-    /// So far.
+    /// Record counts so far.
     pub counts: Counts,
-    /// Offsets between here and the end; `None` without end.
+    /// Number of offsets that remain, or `None` if the copy has no end.
     pub left: Option<u64>,
 }

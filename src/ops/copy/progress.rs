@@ -1,33 +1,33 @@
-//! How far a partition is, where records are left out that a later run may want.
+//! Tracks the progress of a partition when some records are deferred to a later run.
 //!
-//! A dead-letter topic is sent back in pieces: now those with one error, then those that nobody could route. What is
-//! kept is therefore not one offset, but what was done before it and behind it.
+//! A dead-letter topic is often replayed in parts: first the records with one error, then the unroutable ones. A
+//! checkpoint therefore needs more than one offset. It also lists the completed ranges after that offset.
 
 use std::collections::VecDeque;
 
-/// What is done of a partition.
+/// The completed offsets of a partition.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct Done {
-    /// Everything before this offset is.
+    /// All offsets below this one are complete.
     pub(super) next: i64,
-    /// And so are these, from and to, behind records that were left out; ascending.
+    /// Completed ranges that follow deferred records, as ascending `(start, end)` pairs with an exclusive end.
     pub(super) beyond: Vec<(i64, i64)>,
 }
 
-/// One way through a partition, in the order of its offsets.
+/// Tracks one pass through a partition in offset order.
 #[derive(Debug)]
 pub(super) struct Walk {
-    /// The first offset that was not looked at.
+    /// First offset that has not been processed.
     at: i64,
     done: Done,
-    /// What earlier runs did, and this one has not come to.
+    /// Ranges that earlier runs completed and this run has not reached yet.
     ahead: VecDeque<(i64, i64)>,
-    /// Whether something was left out since the last thing that is done.
+    /// Whether a record was deferred since the last completed one.
     has_gap: bool,
 }
 
 impl Done {
-    /// Lengths, in turn, of what was left out and of what was done behind it.
+    /// Encodes the ranges as alternating lengths of deferred and completed offsets.
     pub(super) fn turns(&self) -> Vec<i64> {
         let mut at = self.next;
         let turn = |&(from, to): &(i64, i64)| {
@@ -38,7 +38,7 @@ impl Done {
         self.beyond.iter().flat_map(turn).collect()
     }
 
-    /// The inverse of [`Done::turns`].
+    /// Decodes the output of [`CompletedOffsets::run_lengths`].
     pub(super) fn of_turns(next: i64, turns: &[i64]) -> Done {
         let mut at = next;
         let range = |pair: &[i64]| {
@@ -51,18 +51,19 @@ impl Done {
 }
 
 impl Walk {
-    /// Begins behind what was done from the first offset on.
+    /// Starts at the first offset that earlier runs did not complete.
     pub(super) fn new(earlier: Done) -> Walk {
         let done = Done { next: earlier.next, beyond: Vec::new() };
         Walk { at: earlier.next, done, ahead: earlier.beyond.into(), has_gap: false }
     }
 
-    /// The first offset that was not looked at.
+    /// Returns the first offset that has not been processed.
     pub(super) const fn at(&self) -> i64 {
         self.at
     }
 
-    /// Whether an earlier run did it; or this one, which may have come past its work in the middle.
+    /// Returns whether an earlier run completed the offset or this run has passed it, which can happen by skipping over
+    /// an earlier run's range.
     pub(super) fn knows(&self, offset: i64) -> bool {
         if offset < self.at {
             return true;
@@ -71,25 +72,25 @@ impl Walk {
         after > 0 && offset < self.ahead[after - 1].1
     }
 
-    /// Whether the next thing done stands behind one that is left out.
+    /// Returns whether the next completed record would start a new range.
     pub(super) const fn has_gap(&self) -> bool {
         self.has_gap
     }
 
-    /// A record is done.
+    /// Marks a record as complete.
     pub(super) fn finish(&mut self, offset: i64) {
         self.take_over(offset);
         self.add(offset, offset + 1);
     }
 
-    /// A record is left for a later run.
+    /// Defers a record to a later run.
     pub(super) fn leave(&mut self, offset: i64) {
         self.take_over(offset);
         self.has_gap = true;
         self.at = offset + 1;
     }
 
-    /// No record is left before this offset.
+    /// Advances to `next`. No unprocessed record may remain below it.
     pub(super) fn pass(&mut self, next: i64) {
         self.take_over(next);
         if !self.has_gap {
@@ -98,14 +99,14 @@ impl Walk {
         self.at = self.at.max(next);
     }
 
-    /// What is done now, by this run and by those before.
+    /// Returns the offsets completed by this run and all earlier ones.
     pub(super) fn done(&self) -> Done {
         let mut done = self.done.clone();
         done.beyond.extend(&self.ahead);
         done
     }
 
-    /// Comes past what earlier runs did before an offset.
+    /// Merges the ranges of earlier runs that start before `offset`.
     fn take_over(&mut self, offset: i64) {
         while let Some(&(from, to)) = self.ahead.front().filter(|(from, _)| *from < offset) {
             self.ahead.pop_front();
@@ -132,12 +133,12 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_left_out_stays_and_what_is_done_behind_it_is_known() {
+    fn remembers_deferred_records_and_completed_ranges() {
         let mut walk = Walk::new(Done::default());
         for offset in 0..10 {
             if [3, 4, 8].contains(&offset) { walk.leave(offset) } else { walk.finish(offset) }
         }
-        // Behind the last record is a marker of a transaction.
+        // A transaction marker follows the last record.
         walk.pass(11);
         let done = walk.done();
         assert_eq!(done, Done { next: 3, beyond: vec![(5, 8), (9, 11)] });
@@ -147,7 +148,11 @@ mod tests {
         let unknown: Vec<i64> = (3..11).filter(|&offset| !rest.knows(offset)).collect();
         assert_eq!(unknown, [3, 4, 8]);
         rest.finish(3);
-        assert_eq!(rest.done(), Done { next: 4, beyond: vec![(5, 8), (9, 11)] }, "ended here, nothing is forgotten");
+        assert_eq!(
+            rest.done(),
+            Done { next: 4, beyond: vec![(5, 8), (9, 11)] },
+            "stopping here keeps the later ranges"
+        );
         rest.finish(4);
         rest.finish(8);
         rest.pass(11);
@@ -155,8 +160,8 @@ mod tests {
     }
 
     proptest! {
-        /// Runs that each take some of the records, look at as many at once as they like, and end anywhere, take each record
-        /// once and leave none.
+        /// Every record is copied exactly once, whatever subset each run selects, whatever its fetch size and wherever
+        /// it stops.
         #[test]
         fn every_record_is_done_once(
             runs in prop::collection::vec((prop::collection::vec(any::<bool>(), 30), 0..31_i64), 0..6),

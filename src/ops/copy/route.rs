@@ -1,29 +1,31 @@
-//! Where a record goes.
+//! Chooses the destination topic and partition of a record.
 
 use logbus_client::At;
 use logbus_model::partition_for_key;
 use logbus_wire::batch::Record;
 
-/// The topic that records go to.
+/// The rule for choosing the destination topic.
 #[derive(Clone, Debug)]
 pub enum Route {
-    /// One for all.
+    /// One topic for all records.
     Topic(String),
-    /// The one that the first of these headers names, as those who write dead-letter topics note it.
+    /// The topic named by the first of these headers that is set. Dead-letter producers record the original topic in
+    /// such a header.
     Header(Vec<String>),
 }
 
-/// The partition that records go to.
+/// The rule for choosing the destination partition.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Partitioning {
-    /// The one they came from.
+    /// The same partition number as in the source.
     Keep,
-    /// By key, as producers choose it; without key, by the partition they came from.
+    /// By key hash, as the default producer partitioner does. Records without a key are placed by their source
+    /// partition.
     ByKey,
 }
 
 impl Route {
-    /// The topic for a record; `None` when its headers do not say.
+    /// Returns the destination topic, or `None` if no header names one.
     pub(super) fn topic(&self, record: &Record<'_>) -> Option<String> {
         match self {
             Route::Topic(topic) => Some(topic.clone()),
@@ -38,7 +40,8 @@ impl Route {
 }
 
 impl Partitioning {
-    /// The same for the same record, whenever it is asked: what was copied before a kill is found by it.
+    /// Returns the destination partition. This must be deterministic, because recovery uses it to find records that
+    /// were copied before a kill.
     pub(super) fn target(self, topic: String, count: i32, from: i32, key: Option<&[u8]>) -> At {
         let partition = match (self, key) {
             (Partitioning::Keep, _) => from,

@@ -1,4 +1,4 @@
-//! The way through the source, once or twice: first the piece in which a killed copy was, then the rest.
+//! Runs a copy in one or two passes: a recovery pass over the range in which a previous run was killed, then the rest.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -15,15 +15,17 @@ use logbus_client::{
     At, ClientError, Cluster, Consumer, ConsumerConfig, Isolation, OffsetAt, Producer, StartAt, Topics,
 };
 use logbus_model::ErrorCode;
+use logbus_model::plural;
 
-/// Bytes fetched at once: the rate shall not be held by what is in memory.
+/// Maximum bytes per fetch. The limit keeps buffered records from dictating the rate.
 const FETCH_BYTES: i32 = 8 << 20;
 
-/// Copies until the end, or until `stop`; what was sent by then is acknowledged and kept.
+/// Copies until the end offsets are reached or `stop` is set. All sent records are acknowledged and checkpointed before
+/// it returns.
 ///
 /// # Errors
-/// [`OpsError`] when a topic is not there or does not fit, or one of the clusters does not answer. What was kept by then
-/// is what the next run goes on from.
+/// Returns [`OpsError`] if a topic does not exist or has too few partitions, or if a cluster does not respond. The next
+/// run resumes from the last checkpoint.
 pub async fn run(job: &Job, stop: &AtomicBool, mut show: impl FnMut(Seen)) -> Result<Report> {
     let begun = Instant::now();
     check_clusters(job).await?;
@@ -38,8 +40,8 @@ pub async fn run(job: &Job, stop: &AtomicBool, mut show: impl FnMut(Seen)) -> Re
         let resumed = *resumed.get_or_insert(loaded.is_some());
         let mut kept = loaded.unwrap_or_default();
         kept.id.clone_from(&id);
-        // Only there may be something that the killed copy sent: a dead letter that came later can be the twin of a record
-        // that stands where it is to go.
+        // Look for duplicates only in the range that the killed run may have sent. A later dead letter can be identical
+        // to a record that is already at its destination.
         let repairs = !job.dry_run && chosen.iter().any(|p| kept.under_way.contains_key(p));
         let end = |(p, end): (&i32, &i64)| (*p, kept.under_way.get(p).map_or(0, |open| *open.min(end)));
         let ends = match (repairs, job.until) {
@@ -52,7 +54,7 @@ pub async fn run(job: &Job, stop: &AtomicBool, mut show: impl FnMut(Seen)) -> Re
         if !repairs || report.interrupted || report.out_of_room || job.is_enough(report.counts) {
             return Ok(report);
         }
-        // What was left out is looked at again.
+        // The next pass reads the deferred records again, so do not count them twice.
         let Counts { read, filtered, unrouted, .. } = report.counts;
         let again = if job.keeps_rest { filtered + unrouted } else { 0 };
         counts = Counts { read: read - again, ..report.counts };
@@ -62,14 +64,14 @@ pub async fn run(job: &Job, stop: &AtomicBool, mut show: impl FnMut(Seen)) -> Re
     }
 }
 
-/// One way through the source.
+/// One pass through the source.
 struct Leg<'a> {
     chosen: &'a [i32],
     kept: State,
     ends: Option<BTreeMap<i32, i64>>,
-    /// Whether it ends what a killed copy had begun.
+    /// Whether the pass recovers from a killed run.
     repairs: bool,
-    /// What was done before.
+    /// Counts from earlier passes.
     counts: Counts,
     begun: Instant,
 }
@@ -82,7 +84,8 @@ async fn go(job: &Job, leg: Leg<'_>, stop: &AtomicBool, show: &mut impl FnMut(Se
     });
     let config = ConsumerConfig {
         isolation: Isolation::ReadCommitted,
-        // A record that waits for a later run may have come to the end of its retention. A copy has to have them all.
+        // Retention may have deleted a deferred record, which is acceptable. A plain copy must fail if records are
+        // missing.
         reset: job.keeps_rest.then_some(StartAt::Earliest),
         max_bytes: FETCH_BYTES,
         ..ConsumerConfig::default()
@@ -140,7 +143,8 @@ async fn go(job: &Job, leg: Leg<'_>, stop: &AtomicBool, show: &mut impl FnMut(Se
         }
         carrier.keep_in_time().await?;
     };
-    // All that this one sent gets its answer. What a killed one sent is known when its end is reached.
+    // Every record sent by this run gets acknowledged. Those of a killed run are accounted for only once recovery
+    // reaches its end.
     if !repairs || carrier.left() == Some(0) {
         carrier.end_in_order().await?
     } else {
@@ -157,7 +161,7 @@ async fn go(job: &Job, leg: Leg<'_>, stop: &AtomicBool, show: &mut impl FnMut(Se
     })
 }
 
-/// What an earlier copy left, as far as it holds for the topic as it is.
+/// Loads the checkpoint of an earlier run, to the extent that it still applies to the topic.
 async fn load(job: &Job, id: &str, ends: &BTreeMap<i32, i64>) -> Result<Option<State>> {
     let Some(mut kept) = state::load(&job.resume, &job.source, &job.from).await? else { return Ok(None) };
     if !kept.is_of_another(id, ends) {
@@ -167,13 +171,13 @@ async fn load(job: &Job, id: &str, ends: &BTreeMap<i32, i64>) -> Result<Option<S
         return Ok(Some(kept));
     }
     if job.keeps_rest {
-        // Other dead letters, none of which was sent.
+        // The topic was recreated, so none of its dead letters has been sent.
         return Ok(None);
     }
     Err(OpsError::Blocked {
-        message: format!("{} is not the topic that was being copied: it was deleted and made again", job.from),
+        message: format!("cannot resume the copy: topic {} was deleted and recreated", job.from),
         details: Vec::new(),
-        hint: "name another --state or --group to copy it from its beginning".to_owned(),
+        hint: "use a different --state or --group to copy it from the beginning".to_owned(),
     })
 }
 
@@ -181,13 +185,13 @@ async fn ends(job: &Job, chosen: &[i32]) -> Result<BTreeMap<i32, i64>> {
     let all = chosen.iter().map(|&p| ((job.from.clone(), p), OffsetAt::Latest));
     let mut ends = BTreeMap::new();
     for (at, found) in job.source.list_offsets(all.collect::<Vec<_>>(), Isolation::ReadCommitted).await? {
-        let about = || format!("cannot find the end of {}-{}", at.0, at.1);
+        let about = || format!("cannot get the end offset of {}-{}", at.0, at.1);
         ends.insert(at.1, found.map_err(|code| ClientError::refused(about(), code, None))?.offset);
     }
     Ok(ends)
 }
 
-/// A topic that is copied into itself never ends.
+/// Rejects copying a topic into itself, which would never finish.
 async fn check_clusters(job: &Job) -> Result<()> {
     let Route::Topic(to) = &job.route else { return Ok(()) };
     if *to != job.from {
@@ -196,7 +200,7 @@ async fn check_clusters(job: &Job) -> Result<()> {
     let id = async |cluster: &Cluster| cluster.metadata(Topics::None).await.map(|m| m.cluster_id);
     let (here, there) = (id(&job.source).await?, id(&job.destination).await?);
     if here.is_some() && here == there {
-        return Err(OpsError::Invalid(format!("{to} would be copied into itself")));
+        return Err(OpsError::Invalid(format!("cannot copy topic {to} into itself")));
     }
     Ok(())
 }
@@ -206,6 +210,7 @@ fn fits(job: &Job, topic: &str, count: i32, chosen: &[i32]) -> Result<()> {
     if *most < count {
         return Ok(());
     }
-    let message = Some(format!("it has {count} partitions, and {} has partition {most}", job.from));
+    let message =
+        Some(format!("it has {}, so partition {most} of {} does not fit", plural(count, "partition"), job.from));
     Err(ClientError::refused(topic, ErrorCode::InvalidPartitions, message).into())
 }

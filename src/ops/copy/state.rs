@@ -1,4 +1,5 @@
-//! What is kept to go on from: what was copied of the source, and how to find again what a killed copy sent beside.
+//! Checkpoints for resuming a copy: the completed source offsets, and the data needed to find records that a killed run
+//! sent after its last checkpoint.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -10,41 +11,42 @@ use crate::{OpsError, Result};
 use logbus_client::{At, Cluster, CommittedOffset};
 use logbus_model::{ErrorCode, Uuid};
 
-/// Tells such a file from others.
+/// Value of the `kind` field that identifies a state file.
 const KIND: &str = "logbus-copy";
-/// Kafka's default of `offset.metadata.max.bytes`, less a little.
+/// Maximum size of the offset metadata, slightly below Kafka's default `offset.metadata.max.bytes`.
 const LONGEST_NOTE: usize = 4_000;
-/// What of it may say which records are done behind others that are not. The rest is for the ends of the destination.
+/// Part of the offset metadata that completed ranges may use. The rest is reserved for the destination's end offsets.
 const ROOM_FOR_DONE: usize = 2_000;
 
-/// A topic, a partition of it, and the ends of that one and of those that follow.
+/// A topic, a first partition, and the end offsets of consecutive partitions starting with that one.
 type Ends = (String, i32, Vec<i64>);
-/// How many ends stand together at most: what is short fits into one note or another.
+/// Maximum number of end offsets per entry. Short entries are easier to spread over the metadata of several partitions.
 const ENDS_TOGETHER: usize = 32;
 
-/// Where it is kept.
+/// Storage for the checkpoints of a copy.
 #[derive(Clone, Debug)]
 pub enum Resume {
-    /// Nowhere: a copy that is ended begins anew.
+    /// None: an interrupted copy starts over.
     No,
-    /// In a file.
+    /// A state file.
     File(PathBuf),
-    /// As offsets that a group commits on the source's cluster.
+    /// The committed offsets of a group on the source cluster.
     Group(String),
 }
 
-/// What is kept.
+/// A checkpoint.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct State {
-    /// The source's topic id; empty where the cluster has none.
+    /// Topic ID of the source. Empty if the cluster has no topic IDs.
     pub(super) id: String,
-    /// What is done of the source's partitions.
+    /// Completed offsets of each source partition.
     pub(super) done: BTreeMap<i32, Done>,
-    /// The source's partitions that are being copied, and the offsets that it does not come to before this is kept again.
-    /// After a copy that was killed they are still here: what it sent beyond `done` stands at the destination, and is from
-    /// before these offsets.
+    /// For each source partition being copied, the offset that the copy will not reach before the next checkpoint.
+    ///
+    /// Entries remain after a kill. Any record that the killed run sent beyond `done` is at the destination and has a
+    /// source offset below this limit.
     pub(super) under_way: BTreeMap<i32, i64>,
-    /// Ends of the destination's partitions before that was sent.
+    /// Log end offsets of the destination partitions before those records were sent.
     pub(super) ends: BTreeMap<At, i64>,
 }
 
@@ -55,7 +57,7 @@ struct File {
     #[serde(default)]
     id: String,
     next: BTreeMap<i32, i64>,
-    /// [`Done::turns`] where there are any.
+    /// [`CompletedOffsets::run_lengths`] for the partitions that have any.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     beyond: BTreeMap<i32, Vec<i64>>,
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
@@ -63,7 +65,7 @@ struct File {
     ends: Vec<Ends>,
 }
 
-/// What a group commits beside the offset of a partition.
+/// The metadata that a group commits with the offset of a partition.
 #[derive(Default, Serialize, Deserialize)]
 #[serde(default)]
 struct Note {
@@ -91,7 +93,7 @@ impl Note {
 }
 
 impl Resume {
-    /// Whether it can be kept that something is done behind one more thing that is left out.
+    /// Returns whether the checkpoint has space for one more range of completed offsets.
     pub(super) fn has_room(&self, done: &Done) -> bool {
         let mut beyond = done.turns();
         beyond.extend([i64::MAX; 2]);
@@ -116,7 +118,7 @@ impl State {
         all
     }
 
-    /// What a group notes beside the offset of each partition.
+    /// Returns the offset metadata to commit for each partition.
     fn notes(&self) -> Result<BTreeMap<i32, String>> {
         let mut ends = self.ends_together().into_iter().peekable();
         let mut notes = BTreeMap::new();
@@ -132,14 +134,17 @@ impl State {
             return Ok(notes);
         }
         Err(OpsError::Blocked {
-            message: format!("a group has no room to note where {} partitions of the destination end", self.ends.len()),
+            message: format!(
+                "the end offsets of {} destination partitions do not fit in the group's offset metadata",
+                self.ends.len()
+            ),
             details: Vec::new(),
-            hint: "--state FILE has room for all".to_owned(),
+            hint: "use --state FILE, which has no size limit".to_owned(),
         })
     }
 
-    /// Whether it is of another topic than the one with this id, which has the name now. Where ids are not known, a topic
-    /// that ends before what was done of it is another one.
+    /// Returns whether the checkpoint belongs to an earlier topic with the same name. Without topic IDs, this is
+    /// assumed if the topic ends before a completed offset.
     pub(super) fn is_of_another(&self, id: &str, ends: &BTreeMap<i32, i64>) -> bool {
         if !self.id.is_empty() && !id.is_empty() {
             return self.id != id;
@@ -147,7 +152,7 @@ impl State {
         self.done.iter().any(|(p, done)| ends.get(p).is_some_and(|end| done.next > *end))
     }
 
-    /// Forgets what was done of records that the topic has lost: others may come in their place.
+    /// Drops completed offsets beyond the topic's end. The log was truncated, so new records may reuse those offsets.
     pub(super) fn cut_to(&mut self, ends: &BTreeMap<i32, i64>) {
         for (p, done) in &mut self.done {
             let Some(&end) = ends.get(p) else { continue };
@@ -159,7 +164,7 @@ impl State {
         }
     }
 
-    /// The copy of these partitions has come to its end: nothing was sent that is not known.
+    /// Marks these partitions as finished, with every sent record accounted for.
     pub(super) fn end<'a>(&mut self, partitions: impl Iterator<Item = &'a i32>) {
         partitions.for_each(|p| {
             self.under_way.remove(p);
@@ -170,7 +175,7 @@ impl State {
     }
 }
 
-/// Reads what an earlier copy left; `None` when there was none.
+/// Loads the checkpoint of an earlier run, or returns `None` if there is none.
 pub(super) async fn load(resume: &Resume, cluster: &Cluster, from: &str) -> Result<Option<State>> {
     match resume {
         Resume::No => Ok(None),
@@ -184,7 +189,7 @@ pub(super) async fn load(resume: &Resume, cluster: &Cluster, from: &str) -> Resu
             for ((topic, partition), found) in committed {
                 let Ok(found) = found else { continue };
                 if topic == from && found.offset >= 0 {
-                    // Any other note is of somebody else, who committed by hand.
+                    // Metadata that does not parse comes from a manual commit.
                     let note: Note = serde_json::from_str(&found.metadata).unwrap_or_default();
                     state.done.insert(partition, Done::of_turns(found.offset, &note.beyond));
                     state.under_way.extend(note.under_way.map(|end| (partition, end)));
@@ -198,14 +203,17 @@ pub(super) async fn load(resume: &Resume, cluster: &Cluster, from: &str) -> Resu
 }
 
 fn load_file(path: &Path, from: &str) -> Result<Option<State>> {
-    let unread = |why: String| OpsError::Invalid(format!("cannot go on from {}: {why}", path.display()));
+    let unread = |why: String| OpsError::Invalid(format!("cannot resume from {}: {why}", path.display()));
     let text = match std::fs::read_to_string(path) {
         Err(e) if e.kind() == std::io::ErrorKind::NotFound => return Ok(None),
         read => read.map_err(|e| unread(e.to_string()))?,
     };
     let file: File = serde_json::from_str(&text).map_err(|e| unread(e.to_string()))?;
     if file.kind != KIND || file.from != from {
-        return Err(unread(format!("it is of {} from {}", file.kind, file.from)));
+        return Err(unread(format!(
+            "the file belongs to a different copy (kind {}, source topic {})",
+            file.kind, file.from
+        )));
     }
     let turns = |p: &i32| file.beyond.get(p).map(Vec::as_slice).unwrap_or_default();
     let done = file.next.iter().map(|(p, next)| (*p, Done::of_turns(*next, turns(p)))).collect();
@@ -217,7 +225,7 @@ fn by_partition(ends: Vec<Ends>) -> impl Iterator<Item = (At, i64)> {
     ends.into_iter().flat_map(each)
 }
 
-/// Keeps what all records before which are acknowledged.
+/// Saves a checkpoint. All records that it covers must already be acknowledged.
 pub(super) async fn save(resume: &Resume, cluster: &Cluster, from: &str, state: &State) -> Result<()> {
     match resume {
         Resume::No => Ok(()),
@@ -233,7 +241,7 @@ pub(super) async fn save(resume: &Resume, cluster: &Cluster, from: &str, state: 
                 ends: state.ends_together(),
             };
             let text = serde_json::to_string(&file).unwrap_or_default();
-            // Written beside and renamed: a kill leaves the old one or the new one, never half of one.
+            // Write to a temporary file and rename it, so that a kill never leaves a partial file.
             let beside = path.with_extension("tmp");
             let written = std::fs::write(&beside, text).and_then(|()| std::fs::rename(&beside, path));
             written.map_err(|e| OpsError::Invalid(format!("cannot write {}: {e}", path.display())))
@@ -246,7 +254,7 @@ pub(super) async fn save(resume: &Resume, cluster: &Cluster, from: &str, state: 
             let offsets: Vec<(At, CommittedOffset)> = state.notes()?.into_iter().map(offset).collect();
             for ((topic, partition), code) in cluster.commit_saved(group, &offsets).await? {
                 if code != ErrorCode::None {
-                    let about = format!("group {group} cannot commit {topic}-{partition}");
+                    let about = format!("cannot commit the offset of {topic}-{partition} for group {group}");
                     return Err(logbus_client::ClientError::refused(about, code, None).into());
                 }
             }
@@ -260,7 +268,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_file_is_of_one_source_and_reads_back() {
+    fn state_file_round_trips_and_is_tied_to_its_source() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("state.json");
         let resume = Resume::File(path.clone());
@@ -280,7 +288,7 @@ mod tests {
     }
 
     #[test]
-    fn what_a_topic_lost_is_not_done_and_another_topic_is_known_by_its_id() {
+    fn detects_truncated_and_recreated_topics() {
         let mut state = State { id: "a".into(), ..State::default() };
         state.done = BTreeMap::from([(0, Done { next: 5, beyond: vec![(7, 9), (12, 15)] })]);
         let ends = |end| BTreeMap::from([(0, end)]);
@@ -293,7 +301,7 @@ mod tests {
     }
 
     #[test]
-    fn a_group_notes_only_as_much_as_brokers_take() {
+    fn offset_metadata_stays_within_the_broker_limit() {
         let many = |n: i64| Done { next: 0, beyond: (1..=n).map(|i| (i * 100, i * 100 + 9)).collect() };
         let group = Resume::Group("g".into());
         assert!(group.has_room(&many(10)) && !group.has_room(&many(2_000)));

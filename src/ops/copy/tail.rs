@@ -1,5 +1,7 @@
-//! What was copied after the state was last kept. A copy that is killed has sent records that its state does not know;
-//! they stand at the end of the destination, and are found there instead of being sent twice.
+//! Finds the records that were copied after the last checkpoint.
+//!
+//! A killed run has sent records that its checkpoint does not cover. They are at the tail of the destination, where
+//! recovery looks them up instead of sending them twice.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -14,16 +16,16 @@ use logbus_wire::batch::Record;
 
 type Print = [u8; 32];
 
-/// Records at the ends of the destination's partitions that may be copies.
+/// The records at the tail of the destination partitions that may be copies.
 #[derive(Debug, Default)]
 pub(super) struct Tail {
     left: BTreeMap<At, HashMap<Print, u32>>,
-    /// Pairs of source and destination between which a record was missing: order holds between them, so that nothing
-    /// later was copied either.
+    /// Pairs of source and destination partition for which a record was missing. Order is preserved within a pair, so
+    /// no later record was copied either.
     passed: BTreeSet<(i32, At)>,
 }
 
-/// A record's fingerprint. The destination may put its own time in.
+/// Returns the fingerprint of a record. The timestamp is optional, because the destination may overwrite it.
 pub(super) fn print<'a>(
     time: TimestampMs,
     key: Option<&[u8]>,
@@ -54,8 +56,8 @@ fn print_of(record: &Record<'_>, with_time: bool) -> Print {
 }
 
 impl Tail {
-    /// Reads what the destination got since its partitions ended where `ends` says; only some of it after `stop`. The topics
-    /// of `own_time` put their own time into records.
+    /// Reads the destination partitions from the offsets in `ends` to their current end, or until `stop` is set.
+    /// Ignores timestamps for the topics in `log_append_time_topics`.
     pub(super) async fn read(
         cluster: &Cluster,
         ends: &BTreeMap<At, i64>,
@@ -73,9 +75,9 @@ impl Tail {
             match found {
                 Ok(end) if end.offset > ends[&at] => drop(open.insert(at, end.offset)),
                 Ok(_) | Err(ErrorCode::UnknownTopicOrPartition) => {}
-                // What is not looked at would be sent again.
+                // Skipping the partition would send duplicates.
                 Err(code) => {
-                    let subject = format!("cannot find what was sent to {}-{}", at.0, at.1);
+                    let subject = format!("cannot check which records were already copied to {}-{}", at.0, at.1);
                     return Err(ClientError::refused(subject, code, None).into());
                 }
             }
@@ -109,12 +111,13 @@ impl Tail {
         Ok(tail)
     }
 
-    /// Whether there is nothing to look through.
+    /// Returns whether the tail has no records.
     pub(super) fn is_empty(&self) -> bool {
         self.left.is_empty()
     }
 
-    /// Whether the record is there already; `in_order` when all were sent, so that behind a missing one there is none.
+    /// Returns whether the record is already at the destination, and consumes the match. Set `in_order` if the killed
+    /// run sent every record, so that nothing can follow a missing one.
     pub(super) fn has(&mut self, from: i32, to: &At, print: Print, in_order: bool) -> bool {
         let pair = (from, to.clone());
         if in_order && self.passed.contains(&pair) {
@@ -139,17 +142,20 @@ mod tests {
     use super::*;
 
     #[test]
-    fn each_copy_is_found_once_and_nothing_after_the_first_that_is_missing() {
+    fn matches_each_copy_once_and_stops_at_the_first_missing_record() {
         let to = ("t".to_owned(), 0);
         let mut tail = Tail {
             left: BTreeMap::from([(to.clone(), HashMap::from([([1; 32], 2), ([2; 32], 1)]))]),
             ..Tail::default()
         };
         assert!(tail.has(0, &to, [1; 32], true) && tail.has(0, &to, [1; 32], true));
-        assert!(!tail.has(0, &to, [1; 32], true), "a third one was not copied");
-        assert!(!tail.has(0, &to, [2; 32], true), "nor what came after it");
-        assert!(tail.has(1, &to, [2; 32], true), "another source has its own order");
+        assert!(!tail.has(0, &to, [1; 32], true), "only two were copied");
+        assert!(!tail.has(0, &to, [2; 32], true), "nothing after a missing record was copied");
+        assert!(tail.has(1, &to, [2; 32], true), "each source partition has its own order");
         let mut tail = Tail { left: BTreeMap::from([(to.clone(), HashMap::from([([2; 32], 1)]))]), ..Tail::default() };
-        assert!(!tail.has(0, &to, [1; 32], false) && tail.has(0, &to, [2; 32], false), "the first was left out");
+        assert!(
+            !tail.has(0, &to, [1; 32], false) && tail.has(0, &to, [2; 32], false),
+            "the first record was filtered out"
+        );
     }
 }

@@ -1,4 +1,4 @@
-//! Deleting groups, and single offsets of a group.
+//! Deletes groups and committed offsets.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -11,10 +11,10 @@ use logbus_wire::messages::offset_delete::{
     OffsetDeleteRequest, OffsetDeleteRequestPartition, OffsetDeleteRequestTopic,
 };
 
-/// Deletes groups that have no members, each at its coordinator.
+/// Deletes empty groups, sending each request to the group's coordinator.
 ///
 /// # Errors
-/// [`crate::OpsError`] when a coordinator cannot be asked; refusals stand with each group.
+/// Returns [`crate::OpsError`] if a coordinator is unreachable. Per-group errors are in the outcomes.
 pub async fn delete(cluster: &Cluster, groups: &[String]) -> Result<Vec<Outcome>> {
     let mut outcomes = Vec::with_capacity(groups.len());
     for group in groups {
@@ -26,10 +26,10 @@ pub async fn delete(cluster: &Cluster, groups: &[String]) -> Result<Vec<Outcome>
     Ok(outcomes)
 }
 
-/// Deletes what a group has committed for some partitions; its members must not subscribe to their topics.
+/// Deletes a group's committed offsets for `partitions`. No member may be subscribed to their topics.
 ///
 /// # Errors
-/// [`crate::OpsError`] when the coordinator cannot be asked or refuses as a whole.
+/// Returns [`crate::OpsError`] if the coordinator is unreachable or rejects the whole request.
 pub async fn delete_offsets(cluster: &Cluster, group: &str, partitions: &[At]) -> Result<BTreeMap<At, ErrorCode>> {
     let mut topics: BTreeMap<&str, Vec<OffsetDeleteRequestPartition>> = BTreeMap::new();
     for (topic, partition) in partitions {
@@ -46,7 +46,7 @@ pub async fn delete_offsets(cluster: &Cluster, group: &str, partitions: &[At]) -
     Ok(partitions.collect())
 }
 
-/// What a group's coordinator would say to [`delete`] as things stand.
+/// Predicts the coordinator's response to [`delete`] from the group's current state.
 pub fn may_delete(group: &DescribedGroup) -> Result<(), Refusal> {
     match group.state.as_str() {
         "Empty" => Ok(()),
@@ -55,12 +55,12 @@ pub fn may_delete(group: &DescribedGroup) -> Result<(), Refusal> {
     }
 }
 
-/// What a group's coordinator would say to [`delete_offsets`] as things stand: to the whole, and to each partition.
+/// Predicts the coordinator's per-partition response to [`delete_offsets`] from the group's current state.
 ///
 /// # Errors
-/// [`crate::OpsError`] with its refusal of the whole.
+/// Returns [`crate::OpsError`] if the coordinator would reject the whole request.
 pub fn may_delete_offsets(group: &DescribedGroup, partitions: &[At]) -> Result<BTreeMap<At, ErrorCode>> {
-    // Of members that are no consumers nobody knows what they read.
+    // The subscriptions of members that are not consumers are unknown.
     let is_other = group.kind == "Classic" && group.protocol_type != "consumer";
     let whole = match group.state.as_str() {
         "Dead" => ErrorCode::GroupIdNotFound,
@@ -109,7 +109,7 @@ mod tests {
     }
 
     #[test]
-    fn only_a_group_without_members_may_be_deleted() {
+    fn only_an_empty_group_may_be_deleted() {
         let refused = |state| may_delete(&group(state, "consumer", &["t"])).map_err(|refusal| refusal.code);
         assert_eq!(refused("Empty"), Ok(()));
         assert_eq!(refused("Stable"), Err(ErrorCode::NonEmptyGroup));
@@ -117,7 +117,7 @@ mod tests {
     }
 
     #[test]
-    fn offsets_of_topics_that_members_read_stay() {
+    fn offsets_of_subscribed_topics_cannot_be_deleted() {
         let at = |topic: &str| (topic.to_owned(), 0);
         let said = may_delete_offsets(&group("Stable", "consumer", &["t"]), &[at("t"), at("other")]).unwrap();
         assert_eq!(said, [(at("t"), ErrorCode::GroupSubscribedToTopic), (at("other"), ErrorCode::None)].into());

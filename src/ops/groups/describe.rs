@@ -1,4 +1,4 @@
-//! One group: state, coordinator, members and what each has.
+//! Describes groups: state, coordinator, members and assignments.
 
 use std::collections::BTreeMap;
 
@@ -13,7 +13,7 @@ use logbus_model::{ErrorCode, SortRows as _};
 use logbus_wire::messages::consumer_group_describe::{self, Assignment, ConsumerGroupDescribeRequest};
 use logbus_wire::messages::describe_groups::{self, DescribeGroupsRequest};
 
-/// Groups of one request.
+/// Maximum number of groups per request.
 const AT_ONCE: usize = 500;
 
 /// A group with its members.
@@ -26,11 +26,11 @@ pub struct DescribedGroup {
     pub kind: &'static str,
     /// `Stable`, `Empty`, `Dead`, …
     pub state: String,
-    /// `consumer` for groups of consumers.
+    /// `consumer` for consumer groups.
     pub protocol_type: String,
-    /// How partitions are shared out, as the group calls it.
+    /// Name of the partition assignor.
     pub assignor: String,
-    /// The coordinator's id.
+    /// Broker ID of the coordinator.
     pub coordinator: i32,
     /// The coordinator's `host:port`.
     pub coordinator_address: String,
@@ -38,46 +38,46 @@ pub struct DescribedGroup {
     pub group_epoch: Option<i32>,
     /// Epoch of the target assignment (KIP-848).
     pub assignment_epoch: Option<i32>,
-    /// Members, by id.
+    /// Members, sorted by ID.
     pub members: Vec<Member>,
 }
 
 /// A member of a group.
 #[derive(Clone, Debug, Serialize)]
 pub struct Member {
-    /// The id that the coordinator knows it by.
+    /// Member ID.
     pub id: String,
     /// `group.instance.id`.
     pub instance_id: Option<String>,
     /// `client.id`.
     pub client_id: String,
-    /// Its address, with Kafka's leading slash.
+    /// Client host, with Kafka's leading slash.
     pub host: String,
-    /// Topics it asks for, whether it has partitions of them or not; without those that it asks for by a pattern.
+    /// Subscribed topics, including those without assigned partitions. Excludes regex subscriptions.
     pub subscribed: Vec<String>,
-    /// Partitions it has.
+    /// Current assignment.
     pub assignment: Vec<At>,
-    /// Partitions it shall have (KIP-848).
+    /// Target assignment (KIP-848).
     pub target: Vec<At>,
-    /// Its epoch (KIP-848).
+    /// Member epoch (KIP-848).
     pub epoch: Option<i32>,
-    /// Whether it speaks the consumer protocol, in a group of that type (KIP-848).
+    /// Whether the member uses the consumer protocol. Set only in groups of type `Consumer` (KIP-848).
     pub upgraded: Option<bool>,
 }
 
 impl DescribedGroup {
-    /// Whether its members share partitions record by record (KIP-932).
+    /// Returns whether this is a share group (KIP-932).
     pub fn is_share(&self) -> bool {
         self.kind == "Share"
     }
 
-    /// Whether nobody is in the group, so that its offsets may be moved.
+    /// Returns whether the group has no members, so that its offsets can be reset.
     pub fn is_inactive(&self) -> bool {
         matches!(self.state.as_str(), "Empty" | "Dead")
     }
 }
 
-/// Describes several groups, each with its own answer.
+/// Describes several groups and returns a separate result for each.
 pub async fn describe(
     cluster: &Cluster,
     groups: &[String],
@@ -92,11 +92,11 @@ pub async fn describe(
     Ok(described)
 }
 
-/// Describes one group, by the protocol of its type.
+/// Describes one group with the API for its type.
 ///
 /// # Errors
-/// [`ClientError::Refused`] with GROUP_ID_NOT_FOUND when there is no such group, where the broker says so; older brokers
-/// answer with the state `Dead`.
+/// Returns [`ClientError::Refused`] with GROUP_ID_NOT_FOUND if the group does not exist. Older brokers return the state
+/// `Dead` instead.
 pub async fn describe_one(cluster: &Cluster, group: &str) -> Result<DescribedGroup, ClientError> {
     let place = place(cluster, group).await?;
     let found = match consumer(cluster, group).await {
@@ -108,8 +108,8 @@ pub async fn describe_one(cluster: &Cluster, group: &str) -> Result<DescribedGro
     found.map(|described| described.at(place))
 }
 
-/// Describes several groups of any type, each with its own answer: a coordinator that is not reached takes no other group
-/// with it.
+/// Describes several groups of any type and returns a separate result for each. An unreachable coordinator fails only
+/// its own groups.
 pub async fn describe_any(
     cluster: &Cluster,
     groups: &[String],
@@ -124,7 +124,8 @@ pub async fn describe_any(
 
 async fn one_of_any(cluster: &Cluster, group: &str) -> Result<DescribedGroup, ClientError> {
     let answer = describe_one(cluster, group).await;
-    // A share or streams group is none to those who ask for the others: in new brokers not there, in old ones dead.
+    // The consumer and classic APIs do not see share and streams groups. New brokers report them as not found, old ones
+    // as dead.
     let is_missing = match &answer {
         Ok(found) => found.state == "Dead",
         Err(e) => e.code() == Some(ErrorCode::GroupIdNotFound),
@@ -132,7 +133,7 @@ async fn one_of_any(cluster: &Cluster, group: &str) -> Result<DescribedGroup, Cl
     if !is_missing {
         return answer;
     }
-    // A cluster that knows none of either type has none of this name either.
+    // Ignore errors: a cluster that does not support a group type has no such group.
     if let Ok(share) = super::share::describe(cluster, group).await {
         return Ok(share);
     }
@@ -143,7 +144,7 @@ async fn one_of_any(cluster: &Cluster, group: &str) -> Result<DescribedGroup, Cl
 }
 
 impl DescribedGroup {
-    /// The same, with its coordinator and with members in their order.
+    /// Sets the coordinator and sorts the members.
     pub(super) fn at(mut self, (coordinator, address): (i32, String)) -> DescribedGroup {
         self.coordinator = coordinator;
         self.coordinator_address = address;
@@ -162,8 +163,8 @@ fn flatten(assignment: Assignment) -> Vec<At> {
     all
 }
 
-/// Describes groups that were listed, many in one request to each coordinator, each with its own answer. One that is gone
-/// meanwhile is left out.
+/// Describes listed groups with batched requests to each coordinator, and returns a separate result for each. Omits
+/// groups that were deleted since the listing.
 pub async fn describe_listed(
     cluster: &Cluster,
     listed: &[ListedGroup],
@@ -203,7 +204,8 @@ pub async fn describe_listed(
     Ok(described)
 }
 
-/// Groups of one type and one coordinator. Those of which it says that it is not theirs are asked for alone.
+/// Describes groups that have the same type and coordinator. Groups that the coordinator does not recognize are retried
+/// individually.
 async fn several(
     cluster: &Cluster,
     place: (i32, String),
@@ -300,7 +302,7 @@ fn of_classic(g: describe_groups::DescribedGroup) -> Result<DescribedGroup, Clie
         instance_id: m.group_instance_id,
         client_id: m.client_id,
         host: m.client_host,
-        // Other protocols, such as Connect's, put other things there.
+        // Other protocols, such as Kafka Connect's, use different formats for these fields.
         subscribed: if is_consumer {
             assignor::decode_subscription(m.member_metadata).unwrap_or_default()
         } else {

@@ -1,4 +1,4 @@
-//! Taking the members out of a group (`removeMembersFromConsumerGroup` of Java's admin client).
+//! Removes the members of a group (`removeMembersFromConsumerGroup` in the Java admin client).
 
 use super::describe_one;
 use super::reset::{ResetPlan, execute};
@@ -7,22 +7,22 @@ use logbus_client::{ClientError, Cluster, Target};
 use logbus_model::ErrorCode;
 use logbus_wire::messages::leave_group::{LeaveGroupRequest, MemberIdentity};
 
-/// What the members are told.
+/// Reason sent in the LeaveGroup request.
 const REASON: &str = "member was removed by an admin";
-/// A consumer that lives comes back as soon as it hears of it: so often it is sent away again.
+/// Maximum number of eviction rounds. A live consumer rejoins as soon as it learns that it was removed.
 const ATTEMPTS: usize = 5;
 
-/// Sends every member of a group away; gives their ids. Members that are gone already are no failure.
+/// Removes all members from a group and returns their IDs. Members that have already left are not an error.
 ///
 /// # Errors
-/// [`OpsError::Client`] when the coordinator refuses.
+/// Returns [`OpsError::Client`] if the coordinator rejects the request.
 pub async fn evict(cluster: &Cluster, group: &str) -> Result<Vec<String>> {
     let described = match describe_one(cluster, group).await {
         Ok(described) => described,
         Err(e) if e.code() == Some(ErrorCode::GroupIdNotFound) => return Ok(Vec::new()),
         Err(e) => return Err(e.into()),
     };
-    // A static member is known by the name that it was given: its id is another one after each start.
+    // Identify a static member by its instance ID, because its member ID changes on every restart.
     let identity = |m: &super::Member| MemberIdentity {
         member_id: if m.instance_id.is_some() { String::new() } else { m.id.clone() },
         group_instance_id: m.instance_id.clone(),
@@ -34,21 +34,21 @@ pub async fn evict(cluster: &Cluster, group: &str) -> Result<Vec<String>> {
     let members = described.members.iter().map(identity).collect();
     let request = LeaveGroupRequest { group_id: group.to_owned(), members, ..LeaveGroupRequest::default() };
     let answer = cluster.request(Target::Group(group), &request).await?;
-    ClientError::check(answer.error_code, None, || format!("cannot take the members out of {group}"))?;
+    ClientError::check(answer.error_code, None, || format!("cannot remove the members of group {group}"))?;
     for member in &answer.members {
         if ErrorCode::from_code(member.error_code) != ErrorCode::UnknownMemberId {
             let who = member.group_instance_id.as_deref().filter(|id| !id.is_empty()).unwrap_or(&member.member_id);
-            ClientError::check(member.error_code, None, || format!("cannot take {who} out of {group}"))?;
+            ClientError::check(member.error_code, None, || format!("cannot remove member {who} from group {group}"))?;
         }
     }
     Ok(described.members.into_iter().map(|member| member.id).collect())
 }
 
-/// Carries a reset out in the moment in which the group has no members: it sends them away first, again and again if
-/// they are back sooner. Gives the ids of those that were sent away.
+/// Removes the group's members and applies the reset while the group is empty. Retries if they rejoin first. Returns
+/// the IDs of the removed members.
 ///
 /// # Errors
-/// As [`evict`] and [`execute`].
+/// See [`evict`] and [`execute`].
 pub async fn execute_evicting(cluster: &Cluster, plan: &ResetPlan) -> Result<Vec<String>> {
     let mut gone = Vec::new();
     for attempt in 1.. {

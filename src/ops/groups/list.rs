@@ -1,4 +1,4 @@
-//! All groups at a glance.
+//! Lists the groups of a cluster.
 
 use std::collections::HashSet;
 
@@ -10,7 +10,7 @@ use logbus_client::{ClientError, Cluster, Target, Topics};
 use logbus_model::{ErrorCode, SortRows as _};
 use logbus_wire::messages::list_groups::{ListGroupsRequest, ListGroupsResponse};
 
-/// A group in a list.
+/// A group from a ListGroups response.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 pub struct ListedGroup {
     /// `group.id`.
@@ -22,12 +22,12 @@ pub struct ListedGroup {
     pub protocol_type: String,
     /// `Stable`, `Empty`, …; empty from brokers older than 2.6.
     pub state: String,
-    /// The broker that coordinates it.
+    /// Broker ID of the coordinator.
     pub coordinator: i32,
 }
 
-/// Asks every broker for the groups that it coordinates, filtered by state and type where given. The second list has
-/// brokers that did not answer, so that the first is not taken for all.
+/// Lists the groups of every broker, optionally filtered by state and type. Also returns the brokers that failed to
+/// respond, so that callers can tell when the list is incomplete.
 pub async fn list(
     cluster: &Cluster,
     states: &[String],
@@ -38,10 +38,10 @@ pub async fn list(
     Ok((groups, silent))
 }
 
-/// The same by broker and in the order of its answer, which Kafka's tools let through.
+/// Like [`list`], but ordered by broker and then in response order, as Kafka's tools print them.
 ///
 /// # Errors
-/// As [`list`].
+/// See [`list`].
 pub async fn list_as_answered(
     cluster: &Cluster,
     states: &[String],
@@ -75,7 +75,7 @@ pub async fn list_as_answered(
             Err(e) => return Err(e.into()),
         }
     }
-    // Two brokers name a group while its coordinator changes.
+    // Two brokers may list the same group while its coordinator is moving.
     let mut seen = HashSet::new();
     groups.retain(|group| seen.insert(group.group.clone()));
     Ok((groups, silent))

@@ -32,7 +32,7 @@ mod tests {
     use crate::groups::reset::{parse_csv, parse_csv_rows};
 
     #[test]
-    fn two_different_offsets_for_one_partition_are_refused() {
+    fn rejects_conflicting_offsets_for_a_partition() {
         let text = "t,0,5\nt,1,6\nt,0,9\n";
         assert_eq!(
             parse_csv(text, "g").unwrap_err().to_string(),
@@ -43,7 +43,7 @@ mod tests {
     }
 
     #[test]
-    fn an_identical_row_or_a_row_of_another_group_is_no_conflict() {
+    fn duplicate_rows_and_other_groups_do_not_conflict() {
         assert_eq!(parse_csv("t,0,5\nt,0,5\n", "g").unwrap().len(), 1);
         assert_eq!(parse_csv("g,t,0,5\nother,t,0,9\n", "g").unwrap().len(), 1);
     }

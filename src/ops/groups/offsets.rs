@@ -1,4 +1,4 @@
-//! Where a group stands in each partition.
+//! Committed offsets and lag of a group, by partition.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 
@@ -11,40 +11,41 @@ use crate::lag::GroupPosition;
 use logbus_client::{At, ClientError, Cluster, Committed, CommittedOffset, FoundOffset, Isolation, OffsetAt, Topics};
 use logbus_model::ErrorCode;
 
-/// Groups whose offsets one request asks for.
+/// Maximum number of groups per OffsetFetch request.
 const GROUPS_AT_ONCE: usize = 500;
 
-/// A group's position in one partition. What cannot be had is `None`: one bad partition never hides the others.
+/// A group's committed offset and lag in one partition. Unavailable values are `None`, so that one failing partition
+/// does not hide the others.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct PartitionLag {
-    /// The topic.
+    /// Topic name.
     pub topic: String,
-    /// The partition.
+    /// Partition index.
     pub partition: i32,
-    /// The offset of the next record to read, if one was committed.
+    /// Committed offset, if any.
     pub committed: Option<i64>,
-    /// Leader epoch committed with it.
+    /// Leader epoch of the committed offset.
     pub leader_epoch: Option<i32>,
-    /// Start of the log.
+    /// Log start offset.
     pub start: Option<i64>,
-    /// End of the log.
+    /// Log end offset.
     pub end: Option<i64>,
-    /// Records not read yet, as [`GroupPosition::lag`] counts them.
+    /// Number of unconsumed records, as computed by [`GroupPosition::lag`].
     pub lag: Option<i64>,
-    /// Index of the member that has the partition, in the group's list.
+    /// Index of the assigned member in the group's member list.
     pub member: Option<usize>,
-    /// Why a figure is missing: the topic is gone, nobody leads the partition, it may not be read.
+    /// The reason for a missing value, such as a deleted topic, an offline partition or an authorization failure.
     #[serde(serialize_with = "by_name", skip_serializing_if = "Option::is_none")]
     pub error: Option<ErrorCode>,
 }
 
 impl PartitionLag {
-    /// The group's place in the log, where the partition tells its ends.
+    /// Returns the group's position in the log, if the start and end offsets are known.
     pub fn standing(&self) -> Option<GroupPosition> {
         Some(GroupPosition { committed: self.committed, start: self.start?, end: self.end? })
     }
 
-    /// Whether the group has committed here, or a member has the partition.
+    /// Returns whether the partition belongs to the group: it has a committed offset, an assigned member or an error.
     pub const fn is_of_group(&self) -> bool {
         self.committed.is_some() || self.member.is_some() || self.error.is_some()
     }
@@ -54,7 +55,7 @@ impl PartitionLag {
         !matches!(self.error, None | Some(ErrorCode::UnknownTopicOrPartition | ErrorCode::UnknownTopicId))
     }
 
-    /// In a few words, why a figure is missing.
+    /// Returns a short description of why a value is missing.
     pub fn reason(&self) -> Option<String> {
         Some(match self.error? {
             ErrorCode::UnknownTopicOrPartition | ErrorCode::UnknownTopicId => "deleted".to_owned(),
@@ -66,8 +67,8 @@ impl PartitionLag {
     }
 }
 
-/// The positions of a group in all partitions that it has committed or that its members have, by topic and partition, as
-/// Kafka's tools list them. Who wants to know how far a group is asks [`whole_offsets`].
+/// Returns the lag of every partition that has a committed offset or an assigned member, sorted by topic and partition,
+/// as Kafka's tools list them. Use [`all_partition_offsets`] to get the group's total lag.
 pub async fn offsets(cluster: &Cluster, group: &DescribedGroup) -> Result<Vec<PartitionLag>> {
     if group.is_share() {
         return share_rows(cluster, group).await;
@@ -78,8 +79,8 @@ pub async fn offsets(cluster: &Cluster, group: &DescribedGroup) -> Result<Vec<Pa
     Ok(rows(group, &committed, &ends, all))
 }
 
-/// The positions of a group in every partition of the topics that it reads. Of one that was never committed its
-/// coordinator knows nothing, and records wait there all the same.
+/// Returns the lag of every partition of the topics that the group consumes. This includes partitions without a
+/// committed offset, which the coordinator does not know about but which may hold unconsumed records.
 pub async fn whole_offsets(cluster: &Cluster, group: &DescribedGroup) -> Result<Vec<PartitionLag>> {
     if group.is_share() {
         return share_rows(cluster, group).await;
@@ -92,11 +93,11 @@ pub async fn whole_offsets(cluster: &Cluster, group: &DescribedGroup) -> Result<
     Ok(rows(group, &committed, &ends, all))
 }
 
-/// The same of many groups, in their order and each with its own answer: one request to each coordinator and each
-/// leader, however many they are.
+/// Like [`all_partition_offsets`], for many groups. Returns one result per group, in order. Requests are batched per
+/// coordinator and per leader.
 ///
 /// # Errors
-/// [`crate::OpsError`] when the leaders cannot be asked at all.
+/// Returns [`crate::OpsError`] if the partition leaders cannot be queried at all.
 pub async fn offsets_of(cluster: &Cluster, groups: &[DescribedGroup]) -> Result<Vec<Result<Vec<PartitionLag>>>> {
     let mut by_coordinator: BTreeMap<i32, Vec<String>> = BTreeMap::new();
     for group in groups.iter().filter(|group| !group.is_share()) {
@@ -149,7 +150,7 @@ impl DescribedGroup {
     }
 }
 
-/// Adds the partitions that a topic has beside those that a group has committed or its members have.
+/// Extends each group's set of partitions to all partitions of the topics that it consumes.
 async fn complete(cluster: &Cluster, groups: &[DescribedGroup], read: &mut [BTreeSet<At>]) -> Result<()> {
     let mut wanted: Vec<BTreeSet<String>> = Vec::with_capacity(groups.len());
     for (group, read) in groups.iter().zip(&*read) {
@@ -169,13 +170,13 @@ async fn complete(cluster: &Cluster, groups: &[DescribedGroup], read: &mut [BTre
     Ok(())
 }
 
-/// The coordinator answered, and left the group out.
+/// Returns the error for a group that is missing from the coordinator's response.
 fn untold(group: &str) -> ClientError {
     ClientError::refused(format!("cannot read the offsets of group {group}"), ErrorCode::UnknownServerError, None)
 }
 
-/// A share group's start offsets stand for what others commit. The broker knows better than the offsets how many records
-/// are not done with.
+/// Returns the lag of a share group, with start offsets in place of committed offsets. Prefers the lag that the broker
+/// reports, which is more accurate than the difference of the offsets.
 async fn share_rows(cluster: &Cluster, group: &DescribedGroup) -> Result<Vec<PartitionLag>> {
     let starts = share::start_offsets(cluster, &group.group).await?;
     let at = |row: &share::StartOffset| (row.topic.clone(), row.partition);
@@ -192,16 +193,17 @@ async fn share_rows(cluster: &Cluster, group: &DescribedGroup) -> Result<Vec<Par
     let mut rows = rows(group, &committed, &ends, all);
     let told: BTreeMap<At, i64> = starts.iter().filter_map(|row| Some((at(row), row.lag?))).collect();
     for row in &mut rows {
-        // Where it has not begun to read, its own settings say what there is for it.
+        // If the group has not started to consume the partition, the lag depends on its reset config and is unknown
+        // here.
         let counted = row.lag.filter(|_| row.committed.is_some());
         row.lag = told.get(&(row.topic.clone(), row.partition)).copied().or(counted);
-        // Several members may have it.
+        // A partition can be assigned to several members.
         row.member = None;
     }
     Ok(rows)
 }
 
-/// Where logs begin and end, and why that is not known.
+/// Log start and end offsets, and the errors for partitions that have none.
 struct Ends {
     starts: BTreeMap<At, Result<FoundOffset, ErrorCode>>,
     ends: BTreeMap<At, Result<FoundOffset, ErrorCode>>,
@@ -235,7 +237,7 @@ fn rows(group: &DescribedGroup, committed: &Committed, ends: &Ends, all: BTreeSe
         owners.extend(member.assignment.iter().map(|at| (at, index)));
     }
     let Ends { starts, ends, reasons } = ends;
-    // A figure that is missing without a word is missing all the same.
+    // Treat a partition that is missing from the response as an error.
     let told = |answers: &BTreeMap<At, Result<FoundOffset, ErrorCode>>, at: &At| {
         answers.get(at).copied().unwrap_or(Err(ErrorCode::UnknownServerError)).map(|found| found.offset)
     };
@@ -260,7 +262,8 @@ fn rows(group: &DescribedGroup, committed: &Committed, ends: &Ends, all: BTreeSe
     all.into_iter().map(row).collect()
 }
 
-/// What the metadata says of partitions whose ends cannot be had: it tells a deleted topic from a missing leader.
+/// Looks up in the metadata why ListOffsets failed for these partitions, to distinguish a deleted topic from a missing
+/// leader.
 async fn reasons(cluster: &Cluster, refused: &BTreeSet<&At>) -> BTreeMap<At, ErrorCode> {
     let names: BTreeSet<&String> = refused.iter().map(|(topic, _)| topic).collect();
     let names: Vec<String> = names.into_iter().cloned().collect();

@@ -1,8 +1,8 @@
-//! Where a group's coordinator is.
+//! Coordinator lookup.
 
 use logbus_client::{Broker, ClientError, Cluster, Topics};
 
-/// The coordinator's id and address.
+/// Returns the broker ID and address of a group's coordinator.
 pub(super) async fn place(cluster: &Cluster, group: &str) -> Result<(i32, String), ClientError> {
     let id = cluster.coordinator(group).await?;
     let address = cluster.metadata(Topics::None).await?.brokers.get(&id).map(Broker::address);

@@ -1,4 +1,4 @@
-//! Moving where a group stands: a plan that shows old and new, and its execution while the group is empty.
+//! Offset resets: plans the old and new offsets, and applies the plan while the group is empty.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -10,82 +10,82 @@ use crate::{OpsError, Result, csv};
 use logbus_client::{At, Backoff, ClientError, Cluster, FoundOffset, Isolation, OffsetAt, Topics};
 use logbus_model::{ErrorCode, TimestampMs};
 
-/// Where to.
+/// The target of an offset reset.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum ResetTo {
-    /// The first record kept.
+    /// The log start offset.
     Earliest,
-    /// The end.
+    /// The log end offset.
     Latest,
-    /// Where it stands; the end where nothing is committed.
+    /// The committed offset, or the log end offset if there is none.
     Current,
-    /// One offset in every partition.
+    /// The same offset in every partition.
     Offset(i64),
-    /// So many records forward, or back when negative.
+    /// The committed offset plus this number of records, which may be negative.
     ShiftBy(i64),
-    /// The first record at or after a time; the end where there is none.
+    /// The first record at or after a time, or the log end offset if there is none.
     Time(TimestampMs),
-    /// An offset for each partition, as a file of exported offsets has them.
+    /// An offset for each partition, such as from an exported file.
     Each(BTreeMap<At, i64>),
 }
 
-/// Which partitions.
+/// The partitions to reset.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Scope {
-    /// All that the group has committed.
+    /// All partitions for which the group has a committed offset.
     Committed,
-    /// Topics, all partitions or some.
+    /// The given topics, each with all or some of its partitions.
     Topics(Vec<(String, Option<Vec<i32>>)>),
 }
 
-/// How far the wish was from what is possible.
+/// The reason why a new offset differs from the requested target.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Note {
-    /// Wanted an offset past the end; the end is taken.
+    /// The target is past the log end offset and was clamped to it.
     PastEnd,
-    /// Wanted an offset before the start; the start is taken.
+    /// The target is before the log start offset and was clamped to it.
     BeforeStart,
-    /// No record at or after the time; the end is taken.
+    /// No record exists at or after the time, so the log end offset is used.
     NothingThatLate,
 }
 
-/// What becomes of one partition.
+/// The planned offset change for one partition.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct Move {
-    /// The topic.
+    /// Topic name.
     pub topic: String,
-    /// The partition.
+    /// Partition index.
     pub partition: i32,
-    /// Where the group stands.
+    /// Current committed offset.
     pub committed: Option<i64>,
-    /// Where it will stand.
+    /// Offset after the reset.
     pub new: i64,
-    /// Timestamp of the record found, when moved by time.
+    /// Timestamp of the record at the new offset, for a reset by time.
     pub time_ms: Option<i64>,
-    /// Where the wish had to be bent.
+    /// The reason, if the new offset differs from the requested target.
     pub note: Option<Note>,
 }
 
 impl Move {
-    /// Records skipped, or replayed when negative; from the start of the log where nothing was committed.
+    /// Returns the number of records skipped or, if negative, replayed. Returns `None` if no offset is committed.
     pub fn change(&self) -> Option<i64> {
         self.committed.map(|committed| self.new - committed)
     }
 }
 
-/// What a reset would do.
+/// The plan for an offset reset.
 #[derive(Clone, Debug, Serialize)]
 pub struct ResetPlan {
-    /// The group.
+    /// Group ID.
     pub group: String,
-    /// Its state.
+    /// Group state.
     pub state: String,
-    /// By topic and partition.
+    /// Offset changes, sorted by topic and partition.
     pub moves: Vec<Move>,
 }
 
-/// A partition's log as far as a reset needs to know it.
+/// The offsets of a partition's log that a reset needs.
 #[derive(Clone, Copy, Debug)]
 struct Extent {
     start: i64,
@@ -93,7 +93,7 @@ struct Extent {
     at_time: Option<FoundOffset>,
 }
 
-/// The new offset of one partition.
+/// Returns the new offset of a partition, the timestamp of its record, and a note if it was clamped.
 fn target(to: &ResetTo, at: &At, committed: Option<i64>, log: Extent) -> Result<(i64, Option<i64>, Option<Note>)> {
     let clamp = |wish: i64| {
         if wish > log.end {
@@ -124,16 +124,16 @@ fn target(to: &ResetTo, at: &At, committed: Option<i64>, log: Extent) -> Result<
         },
         ResetTo::Each(offsets) => match offsets.get(at) {
             Some(&offset) => clamp(offset),
-            None => return Err(OpsError::Invalid(format!("no offset is given for {}-{}", at.0, at.1))),
+            None => return Err(OpsError::Invalid(format!("no offset specified for partition {}-{}", at.0, at.1))),
         },
     })
 }
 
-/// Works out what a reset would do, and changes nothing. A group that is not there yet is planned as an empty one.
+/// Plans a reset without changing anything. A group that does not exist yet is treated as empty.
 ///
 /// # Errors
-/// [`OpsError::Invalid`] for partitions that are not there, [`OpsError::Leaderless`] for those without leader;
-/// [`OpsError::Client`] when the cluster cannot be asked.
+/// Returns [`OpsError::Invalid`] if a partition does not exist, [`OpsError::Leaderless`] if one has no leader, and
+/// [`OpsError::Client`] if a request fails.
 pub async fn plan(cluster: &Cluster, group: &str, scope: &Scope, to: &ResetTo) -> Result<ResetPlan> {
     let state = match describe_one(cluster, group).await {
         Ok(described) => described.state,
@@ -149,15 +149,15 @@ pub async fn plan(cluster: &Cluster, group: &str, scope: &Scope, to: &ResetTo) -
     Ok(ResetPlan { group: group.to_owned(), state, moves })
 }
 
-/// As [`plan`], and again while partitions have no leader or the group's coordinator is gone, until the client's API
-/// timeout ends: others take over.
+/// Like [`plan`], but retries while a partition has no leader or the coordinator is unavailable, until the client's API
+/// timeout. This gives a failover time to complete.
 ///
 /// # Errors
-/// As [`plan`].
+/// See [`plan`].
 pub async fn plan_after_elections(cluster: &Cluster, group: &str, scope: &Scope, to: &ResetTo) -> Result<ResetPlan> {
     let mut backoff = Backoff::new(cluster.config());
     loop {
-        // Each try looks anew who leads and who coordinates.
+        // Use a new client for each attempt, so that leaders and the coordinator are looked up again.
         let fresh = Cluster::new(cluster.config().clone());
         let error = match plan(&fresh, group, scope, to).await {
             Err(error) => error,
@@ -165,7 +165,7 @@ pub async fn plan_after_elections(cluster: &Cluster, group: &str, scope: &Scope,
         };
         let passes = match &error {
             OpsError::Leaderless { .. } => true,
-            // Where nobody answers at all there is no election to wait for.
+            // If no broker responds at all, there is no election to wait for.
             OpsError::Client(e) if e.is_unreachable() => fresh.metadata(Topics::None).await.is_ok(),
             OpsError::Client(e) => e.code() == Some(ErrorCode::LeaderNotAvailable),
             _ => false,
@@ -176,7 +176,7 @@ pub async fn plan_after_elections(cluster: &Cluster, group: &str, scope: &Scope,
     }
 }
 
-/// What becomes of each partition, for a group that stands at `committed`.
+/// Computes the offset change for each partition, given the group's `committed` offsets.
 pub(super) async fn moves(
     cluster: &Cluster,
     scope: &Scope,
@@ -193,13 +193,13 @@ pub(super) async fn moves(
         ResetTo::Time(at) => ask(OffsetAt::Time(*at)).await?,
         _ => BTreeMap::new(),
     };
-    // A leader may go between two questions; none of the answers may be missing.
+    // A leader may fail between two requests, so check that every response has the partition.
     let asked = [Some(&starts), Some(&ends), matches!(to, ResetTo::Time(_)).then_some(&times)];
     let is_known = |at: &At| asked.iter().flatten().all(|answers| matches!(answers.get(at), Some(Ok(_))));
     let is_gone = |at: &At| matches!(ends.get(at), Some(Err(ErrorCode::UnknownTopicOrPartition)));
     let named = |all: &mut dyn Iterator<Item = &At>| all.map(|(t, p)| format!("{t}-{p}")).collect::<Vec<String>>();
     let gone = named(&mut partitions.iter().filter(|at| is_gone(at)));
-    // A group may have committed for topics that were deleted since; no broker that comes back has those.
+    // The group may have offsets for deleted topics. Waiting for a broker to return would not help with those.
     if !gone.is_empty() {
         return Err(OpsError::Invalid(format!("The partitions \"{}\" do not exist", gone.join(","))));
     }
@@ -260,32 +260,34 @@ async fn partitions(
     }
 }
 
-/// Carries a plan out. Refused while the group has members: they would commit over it.
+/// Applies a plan. Fails if the group has members, because their commits would overwrite the new offsets.
 ///
 /// # Errors
-/// [`OpsError::Blocked`] with the members of an active group, [`OpsError::Client`] when the coordinator refuses.
+/// Returns [`OpsError::Blocked`] with the members of an active group, or [`OpsError::Client`] if the coordinator
+/// rejects the commit.
 pub async fn execute(cluster: &Cluster, plan: &ResetPlan) -> Result<()> {
     movable(cluster, &plan.group).await?;
     let offsets: Vec<(At, i64)> = plan.moves.iter().map(|m| ((m.topic.clone(), m.partition), m.new)).collect();
     Ok(all_moved(&offsets, &cluster.commit_offsets(&plan.group, &offsets).await?)?)
 }
 
-/// Whether the coordinator said of each partition that it is moved; if not, which is not, and how many are.
+/// Checks that the coordinator accepted every partition. The error names the first failure and counts the successes.
 fn all_moved(offsets: &[(At, i64)], answers: &BTreeMap<At, ErrorCode>) -> Result<(), ClientError> {
     let code = |at: &At| answers.get(at).copied().unwrap_or(ErrorCode::UnknownServerError);
     let refused: Vec<&At> = offsets.iter().map(|(at, _)| at).filter(|at| !code(at).is_ok()).collect();
     let Some(first) = refused.first() else { return Ok(()) };
-    let mut subject = format!("cannot move {}-{}", first.0, first.1);
+    let mut subject = format!("cannot reset the offset of {}-{}", first.0, first.1);
     if offsets.len() > 1 {
-        subject.push_str(&format!(" ({} of {} partitions were moved)", offsets.len() - refused.len(), offsets.len()));
+        subject.push_str(&format!(" ({} of {} partitions were reset)", offsets.len() - refused.len(), offsets.len()));
     }
     Err(ClientError::refused(subject, code(first), None))
 }
 
-/// Whether the offsets of a group may be moved: it has no members, or is not there yet.
+/// Checks that a group's offsets can be reset: it has no members or does not exist yet.
 ///
 /// # Errors
-/// [`OpsError::Blocked`] with the members of an active group, [`OpsError::Client`] when the coordinator refuses.
+/// Returns [`OpsError::Blocked`] with the members of an active group, or [`OpsError::Client`] if the coordinator
+/// returns an error.
 pub async fn movable(cluster: &Cluster, group: &str) -> Result<()> {
     match describe_one(cluster, group).await {
         Ok(described) if !described.is_inactive() => Err(blocked(&described)),
@@ -302,20 +304,21 @@ fn blocked(group: &DescribedGroup) -> OpsError {
     let n = group.members.len();
     OpsError::Blocked {
         message: format!(
-            "group {} has {n} member{}; offsets move only while it is empty",
+            "group {} has {n} active member{}; offsets can be reset only while the group is empty",
             group.group,
             if n == 1 { "" } else { "s" }
         ),
         details: group.members.iter().map(member).collect(),
-        hint: "stop them, and wait for their session to end if they were killed".into(),
+        hint: "stop the consumers; if they were killed, wait for their sessions to time out".into(),
     }
 }
 
-/// Reads `topic,partition,offset` rows, or `group,topic,partition,offset` rows of this group, as Kafka's tool exports them
-/// and as spreadsheets save them again; the names of the columns may stand above.
+/// Parses `topic,partition,offset` rows, or the `group,topic,partition,offset` rows of this group. Accepts the export
+/// of Kafka's tool, also after a spreadsheet has saved it. A header row is optional.
 ///
 /// # Errors
-/// [`OpsError::Invalid`] naming the line that is neither, or the lines that give one partition different offsets.
+/// Returns [`OpsError::Invalid`] with the line number of a malformed row, or of rows that give one partition different
+/// offsets.
 pub fn parse_csv(text: &str, group: &str) -> Result<BTreeMap<At, i64>> {
     let rows = parse_csv_rows(text, group)?;
     match rows.conflicts.first() {
@@ -324,10 +327,10 @@ pub fn parse_csv(text: &str, group: &str) -> Result<BTreeMap<At, i64>> {
     }
 }
 
-/// Reads the same files as [`parse_csv`], but lets the last row of a partition win, as Kafka's tools do.
+/// Like [`parse_csv`], but the last row for a partition wins, as in Kafka's tools.
 ///
 /// # Errors
-/// [`OpsError::Invalid`] naming a malformed line.
+/// Returns [`OpsError::Invalid`] with the line number of a malformed row.
 pub fn parse_csv_rows(text: &str, group: &str) -> Result<OffsetRows> {
     let mut rows = OffsetRows::default();
     for (at, row) in csv::read(text)?.into_iter().enumerate() {
@@ -336,7 +339,7 @@ pub fn parse_csv_rows(text: &str, group: &str) -> Result<OffsetRows> {
             fields.pop();
         }
         let bad = |what: &str| OpsError::Invalid(format!("line {}: {what}", row.line));
-        let shape = || bad(&format!("`{}` is not TOPIC,PARTITION,OFFSET", fields.join(",")));
+        let shape = || bad(&format!("expected TOPIC,PARTITION,OFFSET but found `{}`", fields.join(",")));
         let (topic, partition, offset) = match fields.as_slice() {
             [topic, partition, offset] => (topic, partition, offset),
             [_, topic, partition, offset] => (topic, partition, offset),
@@ -346,7 +349,7 @@ pub fn parse_csv_rows(text: &str, group: &str) -> Result<OffsetRows> {
         if at == 0 && [partition, offset].map(str::to_ascii_lowercase) == ["partition", "offset"] {
             continue;
         }
-        // Rows of other groups are theirs to judge.
+        // Skip the rows of other groups without validating them.
         if let [of, _, _, _] = fields.as_slice()
             && *of != group
             && of.trim() != group
@@ -357,7 +360,7 @@ pub fn parse_csv_rows(text: &str, group: &str) -> Result<OffsetRows> {
             return Err(shape());
         }
         let at = partition.parse().map_err(|_| shape())?;
-        let offset = offset.parse().map_err(|_| bad(&format!("`{offset}` is no offset: write it in digits alone")))?;
+        let offset = offset.parse().map_err(|_| bad(&format!("invalid offset `{offset}`: use digits only")))?;
         rows.insert(row.line, (topic.to_owned(), at), offset);
     }
     if rows.offsets.is_empty() {
@@ -366,14 +369,15 @@ pub fn parse_csv_rows(text: &str, group: &str) -> Result<OffsetRows> {
     Ok(rows)
 }
 
-/// A plan as lines that [`parse_csv`] reads.
+/// Formats a plan as CSV that [`parse_csv`] can read.
 pub fn to_csv(plan: &ResetPlan) -> String {
     let line =
         |m: &Move| csv::line([m.topic.as_str(), &m.partition.to_string(), &m.new.to_string()], csv::Quotes::Needed);
     plan.moves.iter().map(line).collect()
 }
 
-/// Offsets of a group as lines of Kafka's tools, which begin with the group where several are exported.
+/// Formats offsets as Kafka's tools export them. Each row starts with `group`, which is given when several groups are
+/// exported.
 pub fn to_kafka_csv(group: Option<&str>, offsets: &[(At, i64)]) -> String {
     let line = |((topic, partition), offset): &(At, i64)| {
         let (partition, offset) = (partition.to_string(), offset.to_string());
@@ -401,7 +405,7 @@ mod tests {
     }
 
     #[test]
-    fn ends_and_current_are_where_kafkas_tool_puts_them() {
+    fn earliest_latest_and_current_match_kafka_tool() {
         assert_eq!(to(&ResetTo::Earliest, Some(50)), (10, None));
         assert_eq!(to(&ResetTo::Latest, Some(50)), (100, None));
         assert_eq!(to(&ResetTo::Current, Some(50)), (50, None));
@@ -409,7 +413,7 @@ mod tests {
     }
 
     #[test]
-    fn offsets_outside_the_log_are_bent_to_its_ends() {
+    fn clamps_offsets_to_the_log_bounds() {
         assert_eq!(to(&ResetTo::Offset(50), None), (50, None));
         assert_eq!(to(&ResetTo::Offset(101), None), (100, Some(Note::PastEnd)));
         assert_eq!(to(&ResetTo::Offset(9), None), (10, Some(Note::BeforeStart)));
@@ -419,13 +423,13 @@ mod tests {
     }
 
     #[test]
-    fn a_shift_needs_a_committed_offset() {
+    fn shift_requires_a_committed_offset() {
         let error = target(&ResetTo::ShiftBy(1), &at(), None, LOG).unwrap_err();
         assert!(error.to_string().contains("t-0 since there is no current committed offset"));
     }
 
     #[test]
-    fn a_time_after_the_last_record_means_the_end() {
+    fn time_after_the_last_record_resets_to_the_end() {
         let time = ResetTo::Time(TimestampMs(5));
         assert_eq!(to(&time, None), (100, Some(Note::NothingThatLate)));
         let found = FoundOffset { offset: 42, timestamp: 7, leader_epoch: 0 };
@@ -434,7 +438,7 @@ mod tests {
     }
 
     #[test]
-    fn what_the_coordinator_leaves_out_was_not_moved() {
+    fn partition_missing_from_the_response_is_an_error() {
         let offsets = [(at(), 5), (("t".into(), 1), 5), (("t".into(), 2), 5)];
         let answer = |codes: &[(i32, ErrorCode)]| {
             let answers = codes.iter().map(|(p, code)| (("t".to_owned(), *p), *code)).collect();
@@ -443,11 +447,11 @@ mod tests {
         let done = ErrorCode::None;
         assert_eq!(answer(&[(0, done), (1, done), (2, done)]), Ok(()));
         let said = answer(&[(0, done), (2, done)]).unwrap_err();
-        assert!(said.starts_with("cannot move t-1 (2 of 3 partitions were moved)"), "{said}");
+        assert!(said.starts_with("cannot reset the offset of t-1 (2 of 3 partitions were reset)"), "{said}");
     }
 
     #[tokio::test]
-    async fn a_file_that_names_what_is_not_there_is_refused_at_once() {
+    async fn rejects_unknown_topics_and_partitions_immediately() {
         let cluster = scripted::cluster(|asked| match asked.key {
             ApiKey::Metadata => asked.metadata(&[scripted::topic("t", &[scripted::NODE])]),
             _ => None,
@@ -462,7 +466,7 @@ mod tests {
     }
 
     #[test]
-    fn exported_offsets_read_back() {
+    fn exported_offsets_round_trip() {
         let row =
             |partition, new| Move { topic: "t".into(), partition, committed: None, new, time_ms: None, note: None };
         let plan = ResetPlan { group: "g".into(), state: "Empty".into(), moves: vec![row(0, 5), row(1, 7)] };
@@ -473,7 +477,7 @@ mod tests {
     }
 
     #[test]
-    fn an_export_of_several_groups_reads_back_whatever_their_names() {
+    fn multi_group_export_round_trips_with_special_characters() {
         let group = "Jobs[[Order, Shop, Version=1]]";
         let offsets = [(at(), 5)];
         let text = to_kafka_csv(Some(group), &offsets) + &to_kafka_csv(Some("other"), &[(("u".into(), 1), 7)]);
@@ -483,12 +487,12 @@ mod tests {
     }
 
     #[test]
-    fn a_spreadsheet_may_save_the_offsets_again() {
+    fn parses_offsets_saved_by_a_spreadsheet() {
         let read = |text: &str| parse_csv(text, "g").map_err(|error| error.to_string());
         for text in ["Topic;Partition;Offset\r\nt;0;5\r\n;;\r\n", "t\t0\t5\n", "t,0,5,,\n", "\"t\", \"0\", \"5\"\n"] {
             assert_eq!(read(text), Ok(BTreeMap::from([(at(), 5)])), "{text:?}");
         }
-        assert_eq!(read("t,0,5\n,0,5").unwrap_err(), "line 2: `,0,5` is not TOPIC,PARTITION,OFFSET");
-        assert_eq!(read("t,0,5\nt,1,1E+06").unwrap_err(), "line 2: `1E+06` is no offset: write it in digits alone");
+        assert_eq!(read("t,0,5\n,0,5").unwrap_err(), "line 2: expected TOPIC,PARTITION,OFFSET but found `,0,5`");
+        assert_eq!(read("t,0,5\nt,1,1E+06").unwrap_err(), "line 2: invalid offset `1E+06`: use digits only");
     }
 }

@@ -1,4 +1,5 @@
-//! What a group has committed, kept outside the cluster: to put it back after a reset, or to give it to another group.
+//! Snapshots of a group's committed offsets, stored outside the cluster. They are used to undo a reset or to copy
+//! offsets to another group.
 
 use std::collections::BTreeMap;
 
@@ -8,84 +9,85 @@ use super::delete_offsets;
 use super::reset::movable;
 use crate::{OpsError, Result};
 use logbus_client::{At, ClientError, Cluster, CommittedOffset, Topics};
+use logbus_model::plural;
 use logbus_model::{ErrorCode, TimestampMs};
 
-/// Tells such a file from others.
+/// Value of the `kind` field that identifies an offsets file.
 const KIND: &str = "logbus-group-offsets";
 
-/// What a group had committed at a time.
+/// A snapshot of a group's committed offsets.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct SavedOffsets {
     kind: String,
-    /// The cluster's id: offsets of one cluster mean nothing in another.
+    /// Cluster ID. Offsets are meaningless in any other cluster.
     pub cluster_id: Option<String>,
-    /// The group.
+    /// Group ID.
     pub group: String,
-    /// When, in milliseconds since 1970.
+    /// Time of the snapshot, in milliseconds since the Unix epoch.
     pub taken_ms: i64,
-    /// By topic and partition.
+    /// Offsets, sorted by topic and partition.
     pub offsets: Vec<SavedOffset>,
 }
 
-/// What was committed for one partition.
+/// The committed offset of one partition.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct SavedOffset {
-    /// The topic.
+    /// Topic name.
     pub topic: String,
-    /// The partition.
+    /// Partition index.
     pub partition: i32,
-    /// The offset; `None` where nothing was committed.
+    /// Committed offset, or `None` if there was none.
     pub offset: Option<i64>,
-    /// The leader epoch with it; -1 if unknown.
+    /// Leader epoch of the committed offset, or -1 if unknown.
     pub leader_epoch: i32,
-    /// What the committer noted.
+    /// Metadata that was committed with the offset.
     pub metadata: String,
 }
 
-/// What putting offsets back would do to one partition.
+/// The change that a restore would make to one partition.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct Restored {
-    /// The topic.
+    /// Topic name.
     pub topic: String,
-    /// The partition.
+    /// Partition index.
     pub partition: i32,
-    /// Where the group stands.
+    /// Current committed offset.
     pub committed: Option<i64>,
-    /// Where it will stand; `None` for no commit at all.
+    /// Offset after the restore, or `None` if the partition will have no committed offset.
     pub new: Option<i64>,
 }
 
 impl SavedOffsets {
-    /// The text of a file.
+    /// Serializes the snapshot as the contents of a file.
     pub fn to_json(&self) -> String {
         let text = serde_json::to_string_pretty(self).unwrap_or_default();
         format!("{text}\n")
     }
 
-    /// Reads what [`SavedOffsets::to_json`] wrote.
+    /// Parses the output of [`SavedOffsets::to_json`].
     ///
     /// # Errors
-    /// [`OpsError::Invalid`] for anything else.
+    /// Returns [`OpsError::Invalid`] for any other input.
     pub fn parse(text: &str) -> Result<SavedOffsets> {
-        let saved: SavedOffsets = serde_json::from_str(text)
-            .map_err(|e| OpsError::Invalid(format!("it holds no offsets of a group: {e}")))?;
+        let saved: SavedOffsets =
+            serde_json::from_str(text).map_err(|e| OpsError::Invalid(format!("not a group offsets file: {e}")))?;
         if saved.kind != KIND {
-            return Err(OpsError::Invalid(format!("it holds `{}`, not offsets of a group", saved.kind)));
+            return Err(OpsError::Invalid(format!("not a group offsets file: its kind is `{}`", saved.kind)));
         }
         let mut seen = BTreeMap::new();
         for SavedOffset { topic, partition, offset, .. } in &saved.offsets {
             if seen.insert((topic, partition), offset).is_some_and(|earlier| earlier != offset) {
                 return Err(OpsError::Invalid(format!(
-                    "it has two different offsets for {topic}-{partition}; remove one"
+                    "the file has two different offsets for {topic}-{partition}; remove one"
                 )));
             }
         }
         Ok(saved)
     }
 
-    /// The same offsets, for another group; partitions without commit are left out.
+    /// Returns the same offsets for another group, omitting partitions without a committed offset.
     #[must_use]
     pub fn for_group(mut self, group: &str) -> SavedOffsets {
         group.clone_into(&mut self.group);
@@ -94,10 +96,11 @@ impl SavedOffsets {
     }
 }
 
-/// Reads what a group has committed, for some partitions or for all. Those named and not committed are kept as such.
+/// Takes a snapshot of a group's committed offsets, for the partitions in `only` or for all. Requested partitions
+/// without a committed offset are recorded as such.
 ///
 /// # Errors
-/// [`OpsError`] when the coordinator cannot be asked, or a partition that was named is refused.
+/// Returns [`OpsError`] if the coordinator is unreachable or returns an error for a requested partition.
 pub async fn save(cluster: &Cluster, group: &str, only: Option<&[At]>) -> Result<SavedOffsets> {
     let committed = match cluster.committed(group, only).await {
         Err(e) if e.code() == Some(ErrorCode::GroupIdNotFound) => BTreeMap::new(),
@@ -117,7 +120,7 @@ pub async fn save(cluster: &Cluster, group: &str, only: Option<&[At]>) -> Result
     for at in only.map_or_else(|| committed.keys().cloned().collect(), <[At]>::to_vec) {
         match committed.get(&at) {
             Some(Err(code)) => {
-                let about = format!("cannot read what {group} has committed for {}-{}", at.0, at.1);
+                let about = format!("cannot read the committed offset of group {group} for {}-{}", at.0, at.1);
                 return Err(ClientError::refused(about, *code, None).into());
             }
             found => offsets.push(saved(&at, found.and_then(|c| c.as_ref().ok()))),
@@ -132,19 +135,20 @@ pub async fn save(cluster: &Cluster, group: &str, only: Option<&[At]>) -> Result
     })
 }
 
-/// What [`restore`] would do; changes nothing.
+/// Returns the changes that [`restore`] would make, without applying them.
 ///
 /// # Errors
-/// [`OpsError::Blocked`] when they are of another cluster, [`OpsError::Client`] when the coordinator cannot be asked.
+/// Returns [`OpsError::Blocked`] if the offsets are from another cluster, or [`OpsError::Client`] if the coordinator is
+/// unreachable.
 pub async fn diff(cluster: &Cluster, saved: &SavedOffsets) -> Result<Vec<Restored>> {
     let here = cluster.metadata(Topics::None).await?.cluster_id;
     if let (Some(here), Some(there)) = (&here, &saved.cluster_id)
         && here != there
     {
         return Err(OpsError::Blocked {
-            message: format!("these are offsets of cluster {there}, and this is cluster {here}"),
+            message: format!("the offsets were saved from cluster {there}, but this is cluster {here}"),
             details: Vec::new(),
-            hint: "-b names the cluster to ask".into(),
+            hint: "use -b to connect to the cluster that they were saved from".into(),
         });
     }
     let now = match cluster.committed(&saved.group, None).await {
@@ -159,10 +163,11 @@ pub async fn diff(cluster: &Cluster, saved: &SavedOffsets) -> Result<Vec<Restore
     Ok(saved.offsets.iter().map(row).collect())
 }
 
-/// Commits what was saved, and deletes commits where there was none. Refused while the group has members.
+/// Commits the saved offsets, and deletes the offsets of partitions that had none. Fails if the group has members.
 ///
 /// # Errors
-/// [`OpsError::Blocked`] with the members of an active group, [`OpsError::Client`] when the coordinator refuses.
+/// Returns [`OpsError::Blocked`] with the members of an active group, or [`OpsError::Client`] if the coordinator
+/// rejects the request.
 pub async fn restore(cluster: &Cluster, saved: &SavedOffsets) -> Result<()> {
     let rows = diff(cluster, saved).await?;
     movable(cluster, &saved.group).await?;
@@ -193,9 +198,14 @@ pub async fn restore(cluster: &Cluster, saved: &SavedOffsets) -> Result<()> {
         return Ok(());
     }
     Err(OpsError::Blocked {
-        message: format!("{} of {} partitions of group {} were refused", refused.len(), answers.len(), saved.group),
+        message: format!(
+            "cannot restore {} of {} of group {}",
+            refused.len(),
+            plural(answers.len(), "offset"),
+            saved.group
+        ),
         details: refused,
-        hint: "the others are done; a topic that is gone has no offsets to put back".into(),
+        hint: "the other offsets were restored; offsets of a deleted topic cannot be restored".into(),
     })
 }
 
@@ -221,21 +231,21 @@ mod tests {
     }
 
     #[test]
-    fn a_file_reads_back_and_another_is_refused() {
+    fn round_trips_and_rejects_other_files() {
         assert_eq!(SavedOffsets::parse(&saved().to_json()).unwrap(), saved());
         assert!(SavedOffsets::parse(&saved().to_json().replace(KIND, "plan")).is_err());
         assert!(SavedOffsets::parse("{\"version\":1,\"partitions\":[]}").is_err());
     }
 
     #[test]
-    fn two_different_offsets_for_one_partition_are_refused() {
+    fn rejects_conflicting_offsets_for_a_partition() {
         let error =
             SavedOffsets::parse(&saved().to_json().replace("\"partition\": 1", "\"partition\": 0")).unwrap_err();
         assert!(error.to_string().contains("two different offsets for t-0"), "{error}");
     }
 
     #[test]
-    fn a_copy_for_another_group_has_what_was_committed() {
+    fn copy_for_another_group_keeps_only_committed_offsets() {
         let copy = saved().for_group("h");
         assert_eq!((copy.group.as_str(), copy.offsets.len()), ("h", 1));
     }

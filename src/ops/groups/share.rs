@@ -1,5 +1,5 @@
-//! Share groups (KIP-932): members that share partitions record by record. Where one stands is a start offset for each
-//! partition, below which every record is done with.
+//! Share groups (KIP-932), whose members consume the same partitions record by record. A share group has a start offset
+//! for each partition, below which every record has been processed.
 
 use std::collections::BTreeMap;
 
@@ -20,27 +20,27 @@ use logbus_wire::messages::describe_share_group_offsets::{
 };
 use logbus_wire::messages::share_group_describe::{self, ShareGroupDescribeRequest};
 
-/// Where a share group stands in one partition.
+/// A share group's start offset in one partition.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct StartOffset {
-    /// The topic.
+    /// Topic name.
     pub topic: String,
-    /// The partition.
+    /// Partition index.
     pub partition: i32,
-    /// The first offset that is not done with; `None` where the group has not begun to read.
+    /// First offset that has not been processed, or `None` if the group has not started to consume the partition.
     pub start: Option<i64>,
-    /// The leader epoch known with it.
+    /// Leader epoch of the start offset.
     pub leader_epoch: Option<i32>,
-    /// Records not done with, where the broker says.
+    /// Number of unprocessed records, if the broker reports it.
     pub lag: Option<i64>,
-    /// Why it is not known.
+    /// The error, if the start offset is unavailable.
     pub error: Option<ErrorCode>,
 }
 
-/// Describes one share group.
+/// Describes a share group.
 ///
 /// # Errors
-/// [`ClientError::Refused`] with GROUP_ID_NOT_FOUND when there is none of that name.
+/// Returns [`ClientError::Refused`] with GROUP_ID_NOT_FOUND if there is no such share group.
 pub async fn describe(cluster: &Cluster, group: &str) -> Result<DescribedGroup, ClientError> {
     let place = place(cluster, group).await?;
     let request = ShareGroupDescribeRequest { group_ids: vec![group.to_owned()], include_authorized_operations: false };
@@ -84,10 +84,10 @@ fn described(group: share_group_describe::DescribedGroup) -> DescribedGroup {
     }
 }
 
-/// Where a share group stands in each partition of its topics, by topic and partition.
+/// Returns a share group's start offsets, sorted by topic and partition.
 ///
 /// # Errors
-/// [`crate::OpsError`] when the coordinator cannot be asked or refuses as a whole.
+/// Returns [`crate::OpsError`] if the coordinator is unreachable or rejects the whole request.
 pub async fn start_offsets(cluster: &Cluster, group: &str) -> Result<Vec<StartOffset>> {
     let wanted = DescribeShareGroupOffsetsRequestGroup { group_id: group.to_owned(), topics: None };
     let request = DescribeShareGroupOffsetsRequest { groups: vec![wanted] };
@@ -119,10 +119,10 @@ fn offsets_of(group: DescribeShareGroupOffsetsResponseGroup) -> Vec<StartOffset>
     all
 }
 
-/// Works out where a reset would put the group, and changes nothing.
+/// Plans a reset of the start offsets without changing anything.
 ///
 /// # Errors
-/// As [`reset::plan`].
+/// See [`reset::plan`].
 pub async fn plan(cluster: &Cluster, group: &str, scope: &Scope, to: &ResetTo) -> Result<Vec<reset::Move>> {
     let mut standing = BTreeMap::new();
     if *scope == Scope::Committed || *to == ResetTo::Current {
@@ -133,10 +133,10 @@ pub async fn plan(cluster: &Cluster, group: &str, scope: &Scope, to: &ResetTo) -
     reset::moves(cluster, scope, to, &standing).await
 }
 
-/// Puts the start offsets of a group that has no members; each partition gets its own answer.
+/// Sets the start offsets of an empty share group and returns a result for each partition.
 ///
 /// # Errors
-/// [`crate::OpsError`] when the coordinator cannot be asked or refuses as a whole.
+/// Returns [`crate::OpsError`] if the coordinator is unreachable or rejects the whole request.
 pub async fn alter(cluster: &Cluster, group: &str, offsets: &[(At, i64)]) -> Result<BTreeMap<At, Result<(), Refusal>>> {
     let mut topics: BTreeMap<&str, Vec<AlterShareGroupOffsetsRequestPartition>> = BTreeMap::new();
     for ((topic, partition), start_offset) in offsets {
@@ -159,10 +159,10 @@ pub async fn alter(cluster: &Cluster, group: &str, offsets: &[(At, i64)]) -> Res
     Ok(partitions.collect())
 }
 
-/// Makes a group that has no members forget topics.
+/// Deletes an empty share group's offsets for `topics`.
 ///
 /// # Errors
-/// [`crate::OpsError`] when the coordinator cannot be asked or refuses as a whole.
+/// Returns [`crate::OpsError`] if the coordinator is unreachable or rejects the whole request.
 pub async fn delete_offsets(cluster: &Cluster, group: &str, topics: &[String]) -> Result<Vec<Outcome>> {
     let topic = |name: &String| DeleteShareGroupOffsetsRequestTopic { topic_name: name.clone() };
     let request =
@@ -176,20 +176,21 @@ pub async fn delete_offsets(cluster: &Cluster, group: &str, topics: &[String]) -
     Ok(answer.responses.into_iter().map(outcome).collect())
 }
 
-/// Refuses to reset a share group as one of consumers: to those who ask for the others it is not there.
+/// Rejects a consumer group reset that targets a share group. The consumer group APIs report a share group as
+/// nonexistent, so planning does not detect this.
 ///
 /// # Errors
-/// [`OpsError::Blocked`] when the plan's group is one.
+/// Returns [`OpsError::Blocked`] if the plan's group is a share group.
 pub async fn refuse(cluster: &Cluster, plan: &ResetPlan) -> Result<()> {
     let group = &plan.group;
     if plan.state != "Dead" || describe(cluster, group).await.is_err() {
         return Ok(());
     }
     Err(OpsError::Blocked {
-        message: format!("{group} is a share group: it stands at start offsets, not at committed ones"),
+        message: format!("{group} is a share group, which has start offsets instead of committed offsets"),
         details: Vec::new(),
         hint: format!(
-            "`{}` moves them",
+            "reset them with `{}`",
             SuggestedCommand::new("kafka-share-groups --reset-offsets").option("--group", group)
         ),
     })
@@ -203,7 +204,7 @@ mod tests {
     };
 
     #[test]
-    fn what_the_broker_does_not_know_is_not_shown_as_a_number() {
+    fn unknown_values_are_none() {
         let partition = |partition_index, start_offset, error_code| Partition {
             partition_index,
             start_offset,

@@ -1,4 +1,4 @@
-//! Streams groups (KIP-1071): their topology, who does which task, and the topics that are their own.
+//! Streams groups (KIP-1071): topology, task assignments and internal topics.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -17,9 +17,9 @@ pub struct StreamsGroup {
     pub group: String,
     /// `Stable`, `Empty`, `NotReady`, …
     pub state: String,
-    /// Who shares the tasks out; empty where the broker does not say.
+    /// Name of the task assignor. Empty if the broker does not report it.
     pub assignor: String,
-    /// The coordinator's id.
+    /// Broker ID of the coordinator.
     pub coordinator: i32,
     /// The coordinator's `host:port`.
     pub coordinator_address: String,
@@ -27,75 +27,75 @@ pub struct StreamsGroup {
     pub group_epoch: i32,
     /// Epoch of the target assignment.
     pub assignment_epoch: i32,
-    /// Epoch of the topology; -1 when there is none.
+    /// Epoch of the topology, or -1 if there is none.
     pub topology_epoch: i32,
-    /// The parts of the topology.
+    /// Subtopologies of the topology.
     pub subtopologies: Vec<Subtopology>,
-    /// In the coordinator's order.
+    /// Members, in the order that the coordinator returned them.
     pub members: Vec<StreamsMember>,
 }
 
-/// A part of a topology, whose tasks are one for each partition of its topics.
+/// A subtopology. It has one task for each partition of its source topics.
 #[derive(Clone, Debug, Serialize)]
 pub struct Subtopology {
-    /// Its name.
+    /// Subtopology ID.
     pub id: String,
-    /// Topics that it reads.
+    /// Source topics.
     pub source_topics: Vec<String>,
-    /// Topics of the application's own that it reads.
+    /// Internal repartition topics that the subtopology reads.
     pub repartition_source_topics: Vec<String>,
-    /// Topics of the application's own that keep its state.
+    /// Internal changelog topics of the subtopology's state stores.
     pub state_changelog_topics: Vec<String>,
 }
 
 /// A member of a streams group.
 #[derive(Clone, Debug, Serialize)]
 pub struct StreamsMember {
-    /// The id that the coordinator knows it by.
+    /// Member ID.
     pub id: String,
-    /// Its epoch.
+    /// Member epoch.
     pub epoch: i32,
     /// `group.instance.id`.
     pub instance_id: Option<String>,
     /// `client.id`.
     pub client_id: String,
-    /// Its address, with Kafka's leading slash.
+    /// Client host, with Kafka's leading slash.
     pub host: String,
-    /// The process that it is a thread of.
+    /// ID of the process in which this member's thread runs.
     pub process_id: String,
-    /// Whether it still speaks the classic protocol.
+    /// Whether the member still uses the classic protocol.
     pub is_classic: bool,
-    /// Tasks it has.
+    /// Current task assignment.
     pub assignment: Tasks,
-    /// Tasks it shall have.
+    /// Target task assignment.
     pub target: Tasks,
 }
 
-/// Tasks by what is done for them.
+/// Tasks, grouped by role.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
 pub struct Tasks {
-    /// Records are processed.
+    /// Active tasks, which process records.
     pub active: Vec<TaskIds>,
-    /// State is kept ready.
+    /// Standby tasks, which maintain a copy of the state.
     pub standby: Vec<TaskIds>,
-    /// State is caught up with.
+    /// Warm-up tasks, which are catching up on the state.
     pub warmup: Vec<TaskIds>,
 }
 
-/// Tasks of one part of a topology.
+/// The tasks of one subtopology.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct TaskIds {
-    /// Which part.
+    /// Subtopology ID.
     pub subtopology: String,
-    /// Which partitions of its topics.
+    /// Partition of each task.
     pub partitions: Vec<i32>,
 }
 
 /// Describes a streams group.
 ///
 /// # Errors
-/// [`ClientError::Refused`] with GROUP_ID_NOT_FOUND when there is no such group, or it is of another type;
-/// [`ClientError::Unsupported`] when the cluster has no streams groups.
+/// Returns [`ClientError::Refused`] with GROUP_ID_NOT_FOUND if the group does not exist or has another type, and
+/// [`ClientError::Unsupported`] if the cluster does not support streams groups.
 pub async fn describe(cluster: &Cluster, group: &str) -> Result<StreamsGroup, ClientError> {
     let id = cluster.coordinator(group).await?;
     let brokers = cluster.metadata(Topics::None).await?.brokers;
@@ -104,23 +104,23 @@ pub async fn describe(cluster: &Cluster, group: &str) -> Result<StreamsGroup, Cl
     Ok(of_wire(found, id, address))
 }
 
-/// What a broker has of the whole topology of an application, as its clients described it (KIP-1331).
+/// The full topology description that an application's clients sent to the broker (KIP-1331).
 #[derive(Clone, Debug, PartialEq)]
 pub enum Topology {
-    /// All of it.
+    /// The description is available.
     Known(TopologyDescription),
-    /// Nothing: no plug-in keeps it, or no client has told it.
+    /// No description is stored, because no plugin is configured or no client has sent one.
     NotStored,
-    /// The plug-in that keeps it failed.
+    /// The plugin that stores descriptions failed.
     Failed,
-    /// The broker knows no such question.
+    /// The broker does not support topology descriptions.
     NotAsked,
 }
 
-/// Asks for the whole topology of a streams group.
+/// Returns the full topology description of a streams group.
 ///
 /// # Errors
-/// As [`describe`].
+/// See [`describe`].
 pub async fn topology(cluster: &Cluster, group: &str) -> Result<Topology, ClientError> {
     let found = ask(cluster, group, true).await?;
     Ok(match (found.topology_description_status, found.topology_description) {
@@ -196,10 +196,10 @@ impl Tasks {
 }
 
 impl StreamsGroup {
-    /// The partitions that tasks read.
+    /// Returns the partitions that `tasks` read.
     ///
     /// # Errors
-    /// [`OpsError::Invalid`] when a task is of a part that the topology does not have.
+    /// Returns [`OpsError::Invalid`] if a task refers to an unknown subtopology.
     pub fn partitions_of(&self, tasks: &[TaskIds]) -> Result<BTreeSet<At>> {
         let mut found = BTreeSet::new();
         for task in tasks {
@@ -213,20 +213,21 @@ impl StreamsGroup {
         Ok(found)
     }
 
-    /// The topics that come from outside.
+    /// Returns the application's input topics.
     pub fn source_topics(&self) -> BTreeSet<&str> {
         self.subtopologies.iter().flat_map(|part| &part.source_topics).map(String::as_str).collect()
     }
 
-    /// All topics that the application needs: those it reads, and those that keep its state.
+    /// Returns all source, repartition and changelog topics.
     fn topics(&self) -> BTreeSet<&str> {
         let parts = self.subtopologies.iter();
         let read = parts.clone().flat_map(|part| part.source_topics.iter().chain(&part.repartition_source_topics));
         read.chain(parts.flat_map(|part| &part.state_changelog_topics)).map(String::as_str).collect()
     }
 
-    /// The topics of its own that the topology names, repartition topics of each part before changelogs; the second list
-    /// has those whose names are not what Kafka Streams gives them, and that are better left alone.
+    /// Returns the topology's internal topics in two lists, with each subtopology's repartition topics before its
+    /// changelogs. The second list has the topics that do not follow the Kafka Streams naming convention, which should
+    /// not be deleted.
     pub fn internal_topics(&self) -> (Vec<String>, Vec<String>) {
         let sources = self.source_topics();
         let own = self
@@ -237,7 +238,7 @@ impl StreamsGroup {
         own.partition(|topic| is_internal_topic(topic, &self.group))
     }
 
-    /// The same as groups of other types are described.
+    /// Converts to the description that is common to all group types.
     pub fn into_described(self) -> DescribedGroup {
         let share = |tasks: &Tasks| {
             let partitions = self.partitions_of(&tasks.active).unwrap_or_default();
@@ -271,7 +272,7 @@ impl StreamsGroup {
     }
 }
 
-/// Whether a topic is named as Kafka Streams names those of an application's own.
+/// Returns whether a topic follows the Kafka Streams naming convention for the internal topics of `application`.
 pub fn is_internal_topic(topic: &str, application: &str) -> bool {
     const ENDS: [&str; 4] =
         ["-changelog", "-repartition", "-subscription-registration-topic", "-subscription-response-topic"];
@@ -286,7 +287,8 @@ pub fn is_internal_topic(topic: &str, application: &str) -> bool {
     own && (ENDS.iter().any(|end| topic.ends_with(end)) || JOINS.into_iter().any(of_join))
 }
 
-/// What a group has committed of the topics that its topology reads; only of those from outside when `input_only`.
+/// Returns the committed offsets and leader epochs for the topics that the topology reads. With `input_only`, omits
+/// repartition topics.
 pub async fn committed(cluster: &Cluster, group: &StreamsGroup, input_only: bool) -> Result<BTreeMap<At, (i64, i32)>> {
     let mut topics = group.source_topics();
     if !input_only {
@@ -299,10 +301,10 @@ pub async fn committed(cluster: &Cluster, group: &StreamsGroup, input_only: bool
     Ok(known.map(|(at, found)| (at, (found.offset, found.leader_epoch))).collect())
 }
 
-/// How far members are behind in what their active tasks read.
+/// Returns the lag of the partitions that the active tasks read.
 ///
 /// # Errors
-/// [`OpsError`] when the cluster cannot be asked, or a partition does not tell its ends.
+/// Returns [`OpsError`] if a request fails or a partition's start or end offset is unavailable.
 pub async fn offsets(cluster: &Cluster, group: &StreamsGroup) -> Result<Vec<PartitionLag>> {
     let mut owners: BTreeMap<At, usize> = BTreeMap::new();
     for (index, member) in group.members.iter().enumerate() {
@@ -328,7 +330,7 @@ pub async fn offsets(cluster: &Cluster, group: &StreamsGroup) -> Result<Vec<Part
             leader_epoch: own.map(|own| own.1).filter(|epoch| *epoch >= 0),
             start: Some(start),
             end: Some(end),
-            // What was never read is all there to be read.
+            // Without a committed offset, the whole log counts as lag.
             lag: Some(end - own.map_or(start, |own| own.0)),
             member: Some(member),
             error: None,
@@ -369,7 +371,7 @@ mod tests {
     }
 
     #[test]
-    fn tasks_read_the_partitions_of_all_topics_of_their_part() {
+    fn tasks_read_every_source_topic_of_their_subtopology() {
         let tasks = |id: &str| [TaskIds { subtopology: id.into(), partitions: vec![0, 2] }];
         let found = group().partitions_of(&tasks("1")).unwrap();
         let names: Vec<String> = found.iter().map(|(topic, partition)| format!("{topic}-{partition}")).collect();
@@ -378,7 +380,7 @@ mod tests {
     }
 
     #[test]
-    fn internal_topics_are_those_that_are_named_so_and_no_sources() {
+    fn internal_topics_follow_the_naming_convention_and_exclude_sources() {
         let (own, other) = group().internal_topics();
         assert_eq!(own, ["app-store-changelog", "app-x-repartition"]);
         assert_eq!(other, ["custom-changelog"]);

@@ -1,4 +1,4 @@
-//! Bringing an application of Kafka Streams back to a beginning: its members put out, its positions moved.
+//! Steps for resetting a Kafka Streams application: removing its members and resetting its offsets.
 
 use std::collections::BTreeMap;
 
@@ -8,13 +8,13 @@ use logbus_client::{At, ClientError, Cluster, Isolation, OffsetAt, Target};
 use logbus_model::{ErrorCode, TimestampMs};
 use logbus_wire::messages::leave_group::{LeaveGroupRequest, MemberIdentity};
 
-/// The first offset of a partition and its end.
+/// Log start and end offsets, by partition.
 pub type Ends = BTreeMap<At, (i64, i64)>;
 
-/// Takes all members out of a group, as if each had left.
+/// Removes all members from a group, as if each had left.
 ///
 /// # Errors
-/// [`crate::OpsError`] when the coordinator refuses, also for one of them.
+/// Returns [`crate::OpsError`] if the coordinator rejects the request or the removal of any member.
 pub async fn remove_members(cluster: &Cluster, group: &DescribedGroup) -> Result<()> {
     let identity = |member: &super::Member| {
         let fixed = member.instance_id.clone().filter(|id| !id.is_empty());
@@ -46,20 +46,20 @@ async fn look_up(cluster: &Cluster, partitions: &[At], at: OffsetAt) -> Result<B
     Ok(found)
 }
 
-/// The ends of partitions.
+/// Returns the log start and end offsets of `partitions`.
 pub async fn ends(cluster: &Cluster, partitions: &[At]) -> Result<Ends> {
     let starts = look_up(cluster, partitions, OffsetAt::Earliest).await?;
     let mut ends = look_up(cluster, partitions, OffsetAt::Latest).await?;
     Ok(starts.into_iter().filter_map(|(at, start)| ends.remove(&at).map(|end| (at, (start, end)))).collect())
 }
 
-/// The first records at or after a time; `None` where there is none.
+/// Returns each partition's first offset at or after `time`, or `None` if there is none.
 pub async fn at_time(cluster: &Cluster, partitions: &[At], time: TimestampMs) -> Result<BTreeMap<At, Option<i64>>> {
     let found = look_up(cluster, partitions, OffsetAt::Time(time)).await?;
     Ok(found.into_iter().map(|(at, offset)| (at, Some(offset).filter(|&offset| offset >= 0))).collect())
 }
 
-/// Where a group stands in partitions, if it does.
+/// Returns the group's committed offset for each partition, or `None` if there is none.
 pub async fn positions(cluster: &Cluster, group: &str, partitions: &[At]) -> Result<BTreeMap<At, Option<i64>>> {
     let committed = match cluster.committed(group, Some(partitions)).await {
         Err(e) if e.code() == Some(ErrorCode::GroupIdNotFound) => BTreeMap::new(),
@@ -69,10 +69,10 @@ pub async fn positions(cluster: &Cluster, group: &str, partitions: &[At]) -> Res
     Ok(partitions.iter().map(|at| (at.clone(), position(at))).collect())
 }
 
-/// Commits where the group is to stand.
+/// Commits the new offsets.
 ///
 /// # Errors
-/// [`crate::OpsError`] when the coordinator refuses, also for one partition.
+/// Returns [`crate::OpsError`] if the coordinator rejects the request or any partition.
 pub async fn commit(cluster: &Cluster, group: &str, positions: &BTreeMap<At, i64>) -> Result<()> {
     let offsets: Vec<(At, i64)> = positions.iter().map(|(at, offset)| (at.clone(), *offset)).collect();
     for (at, code) in cluster.commit_offsets(group, &offsets).await? {

@@ -1,4 +1,4 @@
-//! Where a group stood before it was moved: written before a move, found again to undo it.
+//! Undo files for offset resets. Each one holds a group's offsets from before a reset.
 
 use std::fs::File;
 use std::io::Write as _;
@@ -12,15 +12,16 @@ fn reset_of(group: &str) -> String {
     format!("reset-{group}")
 }
 
-/// Where a group of this cluster stood before the last move that was made from this machine.
+/// Returns the offsets from before the last reset of this group and cluster that was made on this host.
 ///
 /// # Errors
-/// [`OpsError::Blocked`] when a file that may be the last cannot be read: an older one would lead too far back.
+/// Returns [`OpsError::Blocked`] if a file that may be the latest is unreadable. Falling back to an older one would
+/// undo too much.
 pub async fn last(cluster: &Cluster, group: &str) -> Result<Option<SavedOffsets>> {
     let here = cluster.metadata(Topics::None).await?.cluster_id;
     for file in undo::files(&reset_of(group)) {
         let saved = read(&file)?;
-        // Names of files have fewer letters than names of groups: another group may have the same.
+        // File names allow fewer characters than group IDs, so different groups may map to the same name.
         if saved.group == group && saved.cluster_id == here {
             return Ok(Some(saved));
         }
@@ -30,22 +31,24 @@ pub async fn last(cluster: &Cluster, group: &str) -> Result<Option<SavedOffsets>
 
 fn read(file: &Path) -> Result<SavedOffsets> {
     let unreadable = |why: String| OpsError::Blocked {
-        message: format!("cannot read the way back in {}: {why}", file.display()),
+        message: format!("cannot read undo file {}: {why}", file.display()),
         details: Vec::new(),
-        hint: "the reset that wrote it showed the offsets from before; without the file, the reset before it is undone"
+        hint: "the output of that reset shows the previous offsets; if you remove the file, the reset before it is \
+             undone instead"
             .to_owned(),
     };
     let text = read_text(file).map_err(|e| unreadable(e.to_string()))?;
     SavedOffsets::parse(&text).map_err(|e| unreadable(e.to_string()))
 }
 
-/// Writes where a group stands, into `file` or a new one: a move without a way back is not made.
+/// Writes a group's current offsets to `file`, or to a new file in the undo directory. A reset must not proceed without
+/// an undo file.
 ///
 /// # Errors
-/// [`OpsError`] when the group cannot be asked, or the file cannot be written or is there already.
+/// Returns [`OpsError`] if the offsets cannot be fetched, or if the file already exists or cannot be written.
 pub async fn write(cluster: &Cluster, group: &str, partitions: &[At], file: Option<&Path>) -> Result<PathBuf> {
     let saved = save_those_there(cluster, group, partitions).await?;
-    // The file of an earlier reset may be the only way back to where the group stood then.
+    // Never overwrite: an existing undo file may be the only record of earlier offsets.
     let created = match file {
         Some(path) => File::create_new(path).map(|file| (path.to_owned(), file)).map_err(|e| (path.to_owned(), e)),
         None => undo::create(&reset_of(group)),
@@ -57,15 +60,15 @@ pub async fn write(cluster: &Cluster, group: &str, partitions: &[At], file: Opti
         }
     });
     written.map_err(|(path, e)| OpsError::Blocked {
-        message: format!("nothing was changed: cannot write the way back to {}: {e}", path.display()),
+        message: format!("cannot write undo file {}, so nothing was changed: {e}", path.display()),
         details: Vec::new(),
-        hint: "LOGBUS_UNDO_DIR names another directory for it, --backup another file".to_owned(),
+        hint: "set LOGBUS_UNDO_DIR to use another directory, or use --backup to name the file".to_owned(),
     })
 }
 
 async fn save_those_there(cluster: &Cluster, group: &str, partitions: &[At]) -> Result<SavedOffsets> {
     match saved::save(cluster, group, Some(partitions)).await {
-        // A topic that is gone cannot be asked for by name, but may still have commits.
+        // A request that names a deleted topic fails, but the topic may still have committed offsets.
         Err(OpsError::Client(e)) if e.code().is_some() => {
             let mut all = saved::save(cluster, group, None).await?;
             all.offsets.retain(|s| partitions.iter().any(|at| at.0 == s.topic && at.1 == s.partition));
