@@ -1,4 +1,5 @@
-//! `logbus bench`: load, latency, and what things cost a broker. A file per verb; what they share is here.
+//! `logbus bench`: throughput, latency and resource usage benchmarks. Each subcommand has its own file; shared code is
+//! here.
 
 mod connections;
 mod consume;
@@ -23,27 +24,27 @@ use logbus_client::Cluster;
 use logbus_ops::bench::{Percentiles, Progress, Spent};
 use logbus_wire::compression::{Codec, Compression};
 
-/// The verbs.
+/// Subcommands of `logbus bench`.
 #[derive(Debug, Subcommand)]
 pub enum Verb {
-    /// How fast the cluster takes records
+    /// Measure produce throughput
     Produce(produce::Args),
-    /// How fast the cluster gives records
+    /// Measure consume throughput
     Consume(consume::Args),
-    /// How long a record takes at a fixed rate, to its acknowledgement and to a consumer
+    /// Measure acknowledgement and end-to-end latency at a fixed rate
     Latency(latency::Args),
-    /// What idle connections cost a broker
+    /// Measure the broker's memory and CPU usage with idle connections
     Connections(connections::Args),
-    /// What idle partitions cost a broker
+    /// Measure the broker's memory and CPU usage with idle partitions
     Partitions(partitions::Args),
-    /// What the kernel alone takes for a gigabyte in and out
+    /// Measure the kernel's own cost of receiving, storing and sending data
     Floor(floor::Args),
-    /// A broker that answers at once and stores nothing, to measure clients against
+    /// Run a broker that responds immediately and stores nothing, to benchmark clients
     NullBroker(null_broker::Args),
 }
 
 impl Verb {
-    /// Runs the verb.
+    /// Runs the subcommand.
     pub fn run(self) -> Result<Exit, CliError> {
         match self {
             Verb::Produce(args) => args.run(),
@@ -57,10 +58,10 @@ impl Verb {
     }
 }
 
-/// The broker's process.
+/// The `--broker-pid` option.
 #[derive(Clone, Copy, Debug, clap::Args)]
 struct BrokerPid {
-    /// The broker's process, on this machine: tells what the broker spent
+    /// Process ID of a broker on this machine, to report its CPU and memory usage
     #[arg(long, value_name = "PID")]
     broker_pid: Option<u32>,
 }
@@ -70,24 +71,24 @@ fn parse_acks(text: &str) -> Result<i16, String> {
         "all" | "-1" => Ok(-1),
         "0" => Ok(0),
         "1" => Ok(1),
-        _ => Err("acks is all, 1 or 0".into()),
+        _ => Err("expected all, 1 or 0".into()),
     }
 }
 
 fn parse_answered_acks(text: &str) -> Result<i16, String> {
     match parse_acks(text) {
-        Ok(0) | Err(_) => Err("acks is all or 1: without an answer there is nothing to measure".into()),
+        Ok(0) | Err(_) => Err("expected all or 1: latency cannot be measured without acknowledgements".into()),
         acks => acks,
     }
 }
 
 fn parse_codec(text: &str) -> Result<Compression, String> {
-    Codec::from_name(text).map(Compression::of).ok_or_else(|| "none, gzip, snappy, lz4 or zstd".into())
+    Codec::from_name(text).map(Compression::of).ok_or_else(|| "expected none, gzip, snappy, lz4 or zstd".into())
 }
 
 fn parse_rate(text: &str) -> Result<f64, String> {
     let rate = text.parse().ok().filter(|rate: &f64| *rate > 0.0 && rate.is_finite());
-    rate.ok_or_else(|| "a rate is a number above 0".into())
+    rate.ok_or_else(|| "expected a number greater than 0".into())
 }
 
 fn millis(ms: f64) -> String {
@@ -117,7 +118,7 @@ fn spent(broker: Option<&Spent>, style: Style) -> [String; 3] {
     })
 }
 
-/// Runs an operation, with a bar on stderr when that is a terminal.
+/// Runs a cluster operation, with a progress bar if stderr is a terminal.
 fn with_bar<T, E, F>(
     connect: &Connect,
     total: Option<u64>,
@@ -131,7 +132,7 @@ where
     watched(total, unit, |progress| connect.run(|cluster| operation(cluster, progress)))
 }
 
-/// Runs a closure while another thread draws how far it is.
+/// Runs a closure while another thread draws its progress.
 fn watched<T>(total: Option<u64>, unit: &str, run: impl FnOnce(Arc<Progress>) -> T) -> T {
     let progress = Arc::new(Progress::default());
     if !takes_bars() {
@@ -148,7 +149,7 @@ fn watched<T>(total: Option<u64>, unit: &str, run: impl FnOnce(Arc<Progress>) ->
     std::thread::scope(|scope| {
         let (watching, shown) = (Arc::clone(&progress), bar.clone());
         scope.spawn(move || {
-            // Ten times a second costs nothing that a measurement would show.
+            // Ten redraws per second are too cheap to affect the measurement.
             while over.recv_timeout(Duration::from_millis(100)) == Err(std::sync::mpsc::RecvTimeoutError::Timeout) {
                 shown.set_position(watching.done());
             }
@@ -165,7 +166,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn latency_needs_an_answer_and_a_rate_is_positive() {
+    fn rejects_acks_0_for_latency_and_non_positive_rates() {
         assert_eq!((parse_answered_acks("all"), parse_answered_acks("1")), (Ok(-1), Ok(1)));
         assert!(parse_answered_acks("0").is_err());
         assert_eq!(parse_acks("0"), Ok(0));

@@ -1,4 +1,4 @@
-//! `logbus broker`: run a broker, with its admin daemon, in the foreground.
+//! `logbus broker`: runs a broker and its admin daemon in the foreground.
 
 mod log;
 mod settings;
@@ -20,56 +20,56 @@ use logbus_broker::server::{Server, StartError, host_name};
 use logbus_config::{BrokerConfig, Role};
 use logbus_model::address;
 
-/// Start a broker here
+/// Start a broker
 #[derive(Debug, Args)]
-#[command(after_help = "\
-Examples:
-  logbus broker                                         data in ./logbus-data, Kafka on 127.0.0.1:9092
-  logbus broker --data-dir /var/lib/logbus --listener :9092   on every address; clients are told this machine's name
-  logbus broker --config server.properties              Kafka's own file, taken as it is
+#[command(after_help = "Examples:
+  logbus broker                               store data in ./logbus-data, serve 127.0.0.1:9092
+  logbus broker --data-dir /var/lib/logbus --listener :9092   listen on all interfaces
+  logbus broker --config server.properties    use an existing Kafka config file
   logbus broker --override log.retention.hours=24
 
-Ctrl-C is a controlled shutdown. `kill -9` is safe at any moment: the next start mends what it left.")]
+Ctrl-C starts a controlled shutdown. `kill -9` is safe at any time: the broker recovers its logs
+on the next start.")]
 pub struct Broker {
-    /// Read settings from a Kafka `server.properties`; its directories must be formatted
+    /// Kafka `server.properties` file to read; its log directories must be formatted
     #[arg(long, value_name = "FILE")]
     config: Option<PathBuf>,
-    /// Set one setting, over the file's; may be repeated
+    /// Override a config from the file; may be repeated
     #[arg(long = "override", value_name = "KEY=VALUE")]
     overrides: Vec<String>,
-    /// Keep data here (`log.dirs`) [default: ./logbus-data]
+    /// Log directory (`log.dirs`) [default: ./logbus-data]
     #[arg(long, value_name = "DIR")]
     data_dir: Option<PathBuf>,
-    /// Serve Kafka here (`listeners`), as HOST:PORT or NAME://HOST:PORT; without HOST on every address, and clients are told
-    /// this machine's name [default: 127.0.0.1:9092]
+    /// Kafka listener (`listeners`), as HOST:PORT or NAME://HOST:PORT; omit HOST to listen on all interfaces and
+    /// advertise this machine's host name [default: 127.0.0.1:9092]
     #[arg(long, value_name = "ADDRESS")]
     listener: Option<String>,
-    /// Serve the admin daemon here (`logbus.admin.listener`), as HOST:PORT, or as NAME://HOST:PORT with the TLS and the logins of
-    /// that listener; `none` turns it off [default: 127.0.0.1:8082]
+    /// Admin daemon listener (`logbus.admin.listener`), as HOST:PORT, or as NAME://HOST:PORT to use the TLS and
+    /// authentication configs of that listener; `none` disables it [default: 127.0.0.1:8082]
     #[arg(long, value_name = "ADDRESS")]
     admin_listener: Option<String>,
-    /// This node's id (`node.id`) [default: 1]
+    /// Node ID (`node.id`) [default: 1]
     #[arg(long, value_name = "ID")]
     node_id: Option<i32>,
-    /// How the log on stderr is written
+    /// Format of the log on stderr
     #[arg(long, value_name = "FORMAT", default_value = "text")]
     log_format: LogFormat,
 }
 
-/// Forms of the broker's log.
+/// Format of the broker's log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub enum LogFormat {
-    /// One line an event, for people
+    /// One human-readable line per event
     Text,
-    /// One JSON object an event
+    /// One JSON object per event
     Json,
 }
 
 impl Broker {
-    /// Runs until told to stop.
+    /// Runs the broker until it receives SIGTERM or SIGINT.
     ///
     /// # Errors
-    /// When the settings are wrong or the broker cannot start or go on.
+    /// Fails if the configuration is invalid, or if the broker cannot start or hits a fatal error.
     pub fn run(self) -> Result<Exit, CliError> {
         log::start(self.log_format);
         raise_open_files();
@@ -85,37 +85,38 @@ impl Broker {
     }
 }
 
-/// Takes all the open files that the process may have, as a JVM does (`MaxFDLimit`).
+/// Raises the soft limit on open files to the hard limit, as the JVM does (`MaxFDLimit`).
 fn raise_open_files() {
     use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
     let limit = getrlimit(Resource::Nofile);
     if limit.current != limit.maximum
         && let Err(error) = setrlimit(Resource::Nofile, Rlimit { current: limit.maximum, maximum: limit.maximum })
     {
-        tracing::warn!(%error, "the limit of open files stays where it is");
+        tracing::warn!(%error, "cannot raise the open file limit");
     }
 }
 
 async fn serve(config: BrokerConfig) -> Result<Exit, CliError> {
-    let stopped = |e: std::io::Error| CliError::failed(format!("cannot take signals: {e}"));
+    let stopped = |e: std::io::Error| CliError::failed(format!("cannot install signal handlers: {e}"));
     let mut terminate = signal(SignalKind::terminate()).map_err(stopped)?;
     let mut interrupt = signal(SignalKind::interrupt()).map_err(stopped)?;
     let data = config.log_dirs().iter().map(|dir| dir.display().to_string()).collect::<Vec<_>>().join(",");
-    // No host means every address, as it does for `listeners`.
+    // An empty host means all interfaces, as it does for `listeners`.
     let admin_listener =
         config.admin_listener().map(|(host, port)| address(if host.is_empty() { "0.0.0.0" } else { host }, port));
     if config.has_role(Role::Broker) {
         admin::check_openness(&config).await.map_err(|(what, hint)| CliError::failed(what).with_hint(hint))?;
     }
     let names = admin_names(&config);
-    // A start may have to wait for other voters: it can be given up at any time, as nothing was acknowledged yet.
+    // Startup may have to wait for other voters. It is safe to abort at any time, because nothing has been acknowledged
+    // yet.
     let server = tokio::select! {
         server = Server::start(config) => server.map_err(refused)?,
         _ = terminate.recv() => return Ok(Exit::Done),
         _ = interrupt.recv() => return Ok(Exit::Done),
     };
     let (stop_admin, admin) = match admin_listener {
-        // The admin daemon speaks for a broker: a node that is a controller alone has none.
+        // The admin daemon needs a broker, so a controller-only node does not run one.
         Some(address) if !server.addresses().is_empty() => {
             start_admin(&server, &address, names).await.map(|(stop, link)| (Some(stop), Some(link)))?
         }
@@ -126,13 +127,13 @@ async fn serve(config: BrokerConfig) -> Result<Exit, CliError> {
         kafka => ("kafka", kafka),
     };
     let mut serves = format!("{what} {}", bound.iter().map(|(_, at)| at.to_string()).collect::<Vec<_>>().join(","));
-    // Clients go to where they are told to, wherever the broker listens.
+    // Clients connect to the advertised addresses, so show them if they differ from the bound ones.
     if bound.iter().map(|(_, at)| at.to_string()).ne(server.advertised().iter().cloned()) {
         serves.push_str(&format!(" advertised as {}", server.advertised().join(",")));
     }
     let admin = admin.unwrap_or_else(|| "off".to_owned());
     let ready = format!("logbus ready: node {}, {serves}, admin {admin}, data {data}", server.broker().id);
-    // The line is for whoever started the broker; if nobody reads it, the broker runs all the same.
+    // Ignore write errors: the broker must keep running even if stdout is closed.
     let _ = writeln!(std::io::stdout(), "{ready}");
     tell_service_manager(&[NotifyState::Ready, NotifyState::Status(&ready)]);
     let failure = tokio::select! {
@@ -141,7 +142,7 @@ async fn serve(config: BrokerConfig) -> Result<Exit, CliError> {
         reason = server.failed() => Some(reason),
     };
     match failure {
-        Some(reason) => Err(CliError::failed(format!("the broker cannot go on: {reason}"))),
+        Some(reason) => Err(CliError::failed(format!("the broker stopped after a fatal error: {reason}"))),
         None => {
             tell_service_manager(&[NotifyState::Stopping]);
             drop(stop_admin);
@@ -151,14 +152,14 @@ async fn serve(config: BrokerConfig) -> Result<Exit, CliError> {
     }
 }
 
-/// A unit of systemd with `Type=notify` waits for this; where there is none, nobody is told.
+/// Sends a state change to systemd, for units with `Type=notify`. Does nothing outside systemd.
 fn tell_service_manager(news: &[NotifyState<'_>]) {
     if let Err(error) = sd_notify::notify(news) {
-        tracing::warn!(%error, "the service manager could not be told");
+        tracing::warn!(%error, "cannot notify the service manager");
     }
 }
 
-/// Where a browser finds the admin daemon: every address is none to go to.
+/// Returns the admin daemon's URL. A browser cannot open a wildcard address, so the host name replaces it.
 fn admin_link(bound: SocketAddr, is_secured: bool) -> String {
     let scheme = if is_secured { "https" } else { "http" };
     if bound.ip().is_unspecified() {
@@ -168,18 +169,19 @@ fn admin_link(bound: SocketAddr, is_secured: bool) -> String {
     }
 }
 
-/// The names that a node has by its settings.
+/// Returns the host names that the admin daemon accepts, based on the node's configuration.
 fn admin_names(config: &BrokerConfig) -> Names {
     let advertised = config.advertised_listeners().iter().map(|listener| listener.host.clone());
     let bound = config.admin_listener().map(|(host, _)| host.to_owned());
     Names::new(advertised.chain(bound).chain([host_name()]), config.admin_allowed_hosts().iter().cloned())
 }
 
-/// Starts the admin daemon beside the broker, and says where it is found; it stops when the sender is dropped.
+/// Starts the admin daemon and returns its URL. The daemon stops when the returned sender is dropped.
 async fn start_admin(server: &Server, address: &str, names: Names) -> Result<(oneshot::Sender<()>, String), CliError> {
     let cannot = |e: std::io::Error| {
-        CliError::failed(format!("cannot listen on {address} for the admin daemon: {e}"))
-            .with_hint("choose another address with --admin-listener, or `none`")
+        CliError::failed(format!("cannot listen on {address} for the admin daemon: {e}")).with_hint(
+            "choose another address with --admin-listener, or disable the daemon with `--admin-listener none`",
+        )
     };
     let listener = TcpListener::bind(address).await.map_err(cannot)?;
     let bound = listener.local_addr().map_err(cannot)?;
@@ -191,7 +193,7 @@ async fn start_admin(server: &Server, address: &str, names: Names) -> Result<(on
             let _ = stopped.await;
         };
         if let Err(e) = admin::serve(listener, state, stopped).await {
-            tracing::error!(error = %e, "the admin daemon stopped");
+            tracing::error!(error = %e, "the admin daemon failed");
         }
     });
     Ok((stop, link))
@@ -199,8 +201,12 @@ async fn start_admin(server: &Server, address: &str, names: Names) -> Result<(on
 
 fn refused(error: StartError) -> CliError {
     let hint = match &error {
-        StartError::Bind { .. } => Some("choose another address with --listener, or stop the process that has it"),
-        StartError::NotFormatted(_) => Some("without --config, `logbus broker` formats its directory by itself"),
+        StartError::Bind { .. } => {
+            Some("choose another address with --listener, or stop the process that is using this one")
+        }
+        StartError::NotFormatted(_) => {
+            Some("format it with `logbus storage format`; `logbus broker` only formats automatically without --config")
+        }
         _ => None,
     };
     let failed = CliError::failed(error.to_string());

@@ -12,22 +12,22 @@ use super::table::Table;
 use logbus_client::ClientConfig;
 use logbus_ops::doctor::{Checkup, Health, Report, Step, check, node as nodes};
 
-/// How long one step may take.
+/// Timeout for each step.
 const STEP: Duration = Duration::from_secs(5);
 
-/// Say step by step whether and how a cluster is reached, and what is wrong
+/// Diagnose connection and configuration problems
 #[derive(Debug, clap::Args)]
 pub struct Args {
-    /// A topic to read a record from
+    /// Also try to read a record from this topic
     #[arg(long, value_name = "TOPIC")]
     topic: Option<String>,
-    /// Write a record to that topic, too
+    /// Also try to write a record to the topic
     #[arg(long, requires = "topic")]
     write: bool,
-    /// A group that a consumer is to be a member of: may it?
+    /// Also check that a consumer is authorized to join this group
     #[arg(long, value_name = "GROUP")]
     group: Option<String>,
-    /// Go the ways that a node has to its controllers and other brokers, by its server.properties
+    /// Check a node's connections to the controllers and other brokers, using its server.properties
     #[arg(long, value_name = "FILE", conflicts_with_all = ["topic", "group", "bootstrap", "profile", "command_config"])]
     node: Option<PathBuf>,
     #[command(flatten)]
@@ -77,18 +77,19 @@ fn verdict(report: &Report) -> Result<Exit, CliError> {
         if report.reached {
             return Ok(Exit::Done);
         }
-        // A lone node that is not up: nothing is wrong with its settings as far as that goes, and nothing is proven.
-        let error = CliError::failed("no node answers: the settings can be read, and more is not known");
-        return Err(error.with_exit(Exit::Unreachable).with_hint("start the node, and ask again"));
+        // A single node that is not running: its configuration is valid so far, but nothing could be verified.
+        let error =
+            CliError::failed("no node responded: the configuration is readable, but no connection could be checked");
+        return Err(error.with_exit(Exit::Unreachable).with_hint("start the node and try again"));
     };
     let beyond = matches!(failure.step, "tls" | "sasl");
     let exit = if report.reached || beyond { Exit::ConditionFails } else { Exit::Unreachable };
     let text = match failure.step {
-        "advertised" if failure.detail.starts_with("reached") => format!("{} is {}", failure.subject, failure.detail),
-        "advertised" => format!("{} is not reached: {}", failure.subject, failure.detail),
+        "advertised" if failure.detail.starts_with("reachable") => format!("{} is {}", failure.subject, failure.detail),
+        "advertised" => format!("{} is unreachable: {}", failure.subject, failure.detail),
         _ => failure.detail.clone(),
     };
-    let hint = failure.hint.clone().unwrap_or_else(|| "the broker's log says more".to_owned());
+    let hint = failure.hint.clone().unwrap_or_else(|| "see the broker's log for details".to_owned());
     Err(CliError::failed(text).with_exit(exit).with_hint(hint))
 }
 
@@ -111,7 +112,7 @@ const fn word(health: Health) -> &'static str {
 fn line(step: &Step) -> String {
     let health = word(step.health);
     let mut line = format!("{health:<4}  {:<16}  {}  {}\n", step.step, step.subject, step.detail);
-    // The hint of a failure comes with the error.
+    // A failure's hint is printed with the error instead.
     if let (Health::Warning, Some(hint)) = (step.health, &step.hint) {
         line.push_str(&format!("      {:<16}  {hint}\n", ""));
     }

@@ -1,5 +1,7 @@
-//! `logbus dump-log`: partition files in words. Files print as Kafka's own tool prints them, directories as a table of
-//! their segments, both in other forms on request; sums of who wrote; and indexes made anew.
+//! `logbus dump-log`: prints the contents of partition files.
+//!
+//! Files are printed as `kafka-dump-log` prints them, and directories as a table of segments, unless `-o` selects
+//! another format. The command also summarizes producers and transactions, and rebuilds indexes.
 
 mod error;
 mod lines;
@@ -29,106 +31,106 @@ use logbus_kafka_tools::node::dump_log::{OPTIONS, dump_files};
 use logbus_model::TimestampMs;
 use logbus_offline::dump::{Decoder, Filter, KeyMatch, Plain, cores, expand, in_order, partitions};
 
-/// The command's arguments.
+/// Arguments of `logbus dump-log`.
 #[derive(Args, Clone, Debug)]
 pub struct DumpLog {
-    /// Files, directories of partitions, data directories; * ? and [] in quotes name several
+    /// Files, partition directories or log directories; quoted globs (*, ? and []) are expanded
     #[arg(required = true, value_name = "PATH")]
     paths: Vec<PathBuf>,
-    /// Show every record with key and value.
+    /// Print every record with its key and value
     #[arg(short = 'p', long, visible_alias = "records")]
     print_data_log: bool,
-    /// Show every record, without key and value.
+    /// Print every record without its key and value
     #[arg(long)]
     deep_iteration: bool,
-    /// Show nothing before this offset.
+    /// Skip records before this offset
     #[arg(long, value_name = "OFFSET", allow_negative_numbers = true, help_heading = "Filters")]
     from_offset: Option<i64>,
-    /// Show nothing after this offset.
+    /// Skip records after this offset
     #[arg(long, value_name = "OFFSET", allow_negative_numbers = true, help_heading = "Filters")]
     to_offset: Option<i64>,
-    /// Show no record from before this time: 2026-11-22T14:00:00Z, @1700000000, -1h
+    /// Skip records before this time, such as 2026-11-22T14:00:00Z, @1700000000 or -1h
     #[arg(long, value_name = "TIME", allow_hyphen_values = true, help_heading = "Filters")]
     from_time: Option<String>,
-    /// Show no record from after this time
+    /// Skip records after this time
     #[arg(long, value_name = "TIME", allow_hyphen_values = true, help_heading = "Filters")]
     to_time: Option<String>,
-    /// Show records with this key only
+    /// Only show records with this key
     #[arg(long, value_name = "KEY", group = "keys", help_heading = "Filters")]
     key: Option<String>,
-    /// Show records with keys that begin so only
-    #[arg(long, value_name = "START", group = "keys", help_heading = "Filters")]
+    /// Only show records whose key starts with this prefix
+    #[arg(long, value_name = "PREFIX", group = "keys", help_heading = "Filters")]
     key_prefix: Option<String>,
-    /// Show records only in whose keys this is found
+    /// Only show records whose key contains a match for this regular expression
     #[arg(long, value_name = "REGEX", group = "keys", help_heading = "Filters")]
     key_regex: Option<JavaRegex>,
-    /// How to read keys and values; `auto` goes by the name of the directory.
+    /// How to decode keys and values
     #[arg(long, value_enum, default_value_t = Decode::Auto)]
     decode: Decode,
-    /// The same as `--decode offsets --print-data-log`.
+    /// Same as `--decode offsets --print-data-log`
     #[arg(long, hide = true)]
     offsets_decoder: bool,
-    /// The same as `--decode transactions --print-data-log`.
+    /// Same as `--decode transactions --print-data-log`
     #[arg(long, hide = true)]
     transaction_log_decoder: bool,
-    /// The same as `--decode metadata --print-data-log`.
+    /// Same as `--decode metadata --print-data-log`
     #[arg(long, hide = true)]
     cluster_metadata_decoder: bool,
-    /// Only check indexes against their logs.
+    /// Only verify indexes against their log segments
     #[arg(long)]
     verify_index_only: bool,
-    /// Only make the check on indexes that a broker makes at start-up.
+    /// Only run the index sanity check that a broker runs at startup
     #[arg(long)]
     index_sanity_check: bool,
-    /// Sum up who wrote, or how transactions ended, instead of showing what was written
-    #[arg(long, value_enum, value_name = "WHAT", conflicts_with_all = ["keys", "print_data_log", "deep_iteration"])]
+    /// Print a summary of producers or transactions instead of the records
+    #[arg(long, value_enum, value_name = "KIND", conflicts_with_all = ["keys", "print_data_log", "deep_iteration"])]
     summary: Option<Summary>,
-    /// Make offset, time and transaction indexes anew where they are missing or not as their log says; the broker must
-    /// be down
+    /// Rebuild offset, time and transaction indexes that are missing or do not match the log; the broker must be
+    /// stopped
     #[arg(long, conflicts_with_all = ["summary", "keys", "from_offset", "to_offset", "from_time", "to_time"])]
     rebuild_indexes: bool,
-    /// Show what --rebuild-indexes would do
+    /// Show what --rebuild-indexes would do without changing anything
     #[arg(long, requires = "rebuild_indexes")]
     dry_run: bool,
-    /// The setting index.interval.bytes of the log that --rebuild-indexes works on
+    /// The topic's index.interval.bytes, for --rebuild-indexes
     #[arg(long, value_name = "BYTES", default_value_t = 4096, requires = "rebuild_indexes")]
     index_interval_bytes: u32,
     #[command(flatten)]
     output: Output,
 }
 
-/// How keys and values are read.
+/// Decoder for keys and values.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 enum Decode {
-    /// By the name of the directory: the cluster's own topics by their records, others as text.
+    /// Choose by directory name: decode internal topics, and show others as text
     Auto,
-    /// UTF-8.
+    /// UTF-8 text
     Text,
-    /// Records of `__consumer_offsets`.
+    /// Records of `__consumer_offsets`
     Offsets,
-    /// Records of `__transaction_state`.
+    /// Records of `__transaction_state`
     Transactions,
-    /// Records of `__share_group_state`.
+    /// Records of `__share_group_state`
     ShareState,
-    /// Records of `__remote_log_metadata`.
+    /// Records of `__remote_log_metadata`
     RemoteLog,
-    /// Records of `__cluster_metadata`.
+    /// Records of `__cluster_metadata`
     Metadata,
 }
 
-/// What is done with a run of paths.
+/// Consecutive paths that are printed in the same way.
 enum Work {
-    /// A table of the segments in these directories.
+    /// Directories to print as one table of segments.
     Table(Vec<PathBuf>),
-    /// The contents of these files.
+    /// Files whose contents are printed.
     Files(Vec<PathBuf>),
 }
 
 impl DumpLog {
-    /// Runs the command; it fails when something could not be read.
+    /// Runs the command. The exit code is non-zero if a path could not be read.
     ///
     /// # Errors
-    /// When the words do not go together.
+    /// Fails if the arguments are invalid or conflict.
     pub fn run(&self) -> Result<Exit, CliError> {
         let filter = self.filter()?;
         let stdout = io::stdout();
@@ -199,7 +201,7 @@ impl DumpLog {
                 Err(ShowError::Io(error)) if error.kind() == io::ErrorKind::BrokenPipe => Ok(code),
                 Err(ShowError::Cli(error)) => Err(error),
                 Err(ShowError::Said(text)) if self.rebuild_indexes => Err(CliError::failed(text)
-                    .with_hint("stop the broker first: while it runs, it keeps its indexes itself")),
+                    .with_hint("stop the broker first: a running broker maintains its own indexes")),
                 Err(trouble) => Err(CliError::failed(trouble.to_string())),
             };
         }
@@ -221,7 +223,7 @@ impl DumpLog {
         Ok(code)
     }
 
-    /// The directories that are named, or whose segments are, with these segments. What is neither is told.
+    /// Resolves paths to partition directories, each with its selected segments. Prints an error for any other path.
     fn directories(&self, paths: &[PathBuf], code: &mut Exit, err: &mut dyn Write) -> Vec<(PathBuf, Vec<PathBuf>)> {
         let mut found: Vec<(PathBuf, Vec<PathBuf>)> = Vec::new();
         for path in paths {
@@ -252,7 +254,8 @@ impl DumpLog {
         found
     }
 
-    /// The paths in their order, as runs of directories and of files. What is neither is told.
+    /// Groups consecutive paths into directories and files, keeping their order. Prints an error for a directory that
+    /// cannot be used.
     fn work(&self, paths: &[PathBuf], code: &mut Exit, err: &mut dyn Write) -> Vec<Work> {
         let mut all = Vec::new();
         for path in paths {
@@ -276,7 +279,7 @@ impl DumpLog {
         all
     }
 
-    /// Dumps files side by side, and tells what they have to say in their order.
+    /// Dumps files in parallel and prints their output in the original order.
     fn files(
         &self,
         files: &[PathBuf],
@@ -371,7 +374,7 @@ impl DumpLog {
     ) -> Result<(), ShowError> {
         // Kafka's tool ignores a name with an unknown suffix without checking that the file exists.
         if !path.try_exists()? {
-            return Err(ShowError::Said("there is no such file or directory".to_owned()));
+            return Err(ShowError::Said("no such file or directory".to_owned()));
         }
         let decode = self.decode(path);
         let extension = path.extension().and_then(|extension| extension.to_str());
@@ -401,7 +404,7 @@ impl DumpLog {
         dump_files(std::iter::once(&*file), &options, filter, &mut heard, &mut streams).map_err(|stop| match stop {
             Stop::Io(error) => ShowError::Io(error),
             Stop::Usage(text) | Stop::Failure(text) => ShowError::Said(plain_words(&text)),
-            Stop::Exit(_) => ShowError::Said("the dump ended early".to_owned()),
+            Stop::Exit(_) => ShowError::Said("the dump ended unexpectedly".to_owned()),
         })
     }
 
@@ -415,8 +418,10 @@ impl DumpLog {
         out: &mut dyn Write,
     ) -> Result<(), ShowError> {
         if self.verify_index_only || self.index_sanity_check {
-            let error = CliError::usage("the checks of indexes answer in the words of Kafka's tool, without -o");
-            return Err(ShowError::Cli(error.with_hint("--rebuild-indexes --dry-run checks them, in every form")));
+            let error = CliError::usage("--verify-index-only and --index-sanity-check do not support -o");
+            return Err(ShowError::Cli(
+                error.with_hint("use --rebuild-indexes --dry-run to check indexes in any output format"),
+            ));
         }
         if matches!(extension, Some("log" | "checkpoint")) {
             let decoder = match decode {
@@ -433,12 +438,12 @@ impl DumpLog {
         }
         if !matches!(self.output.format, super::output::Format::Json | super::output::Format::Yaml) {
             return Err(ShowError::Said(
-                "csv and names are of records: indexes and snapshots take json or yaml".to_owned(),
+                "-o csv and -o name only apply to records: use -o json or -o yaml for indexes and snapshots".to_owned(),
             ));
         }
         match lines::entries(path, &self.output, out)? {
             true => Ok(()),
-            false => Err(ShowError::Said("this is no log, index or snapshot".to_owned())),
+            false => Err(ShowError::Said("not a log segment, index or snapshot".to_owned())),
         }
     }
 }
@@ -450,11 +455,11 @@ fn push_file(all: &mut Vec<Work>, file: PathBuf) {
     }
 }
 
-/// The partitions' directories that a path stands for.
+/// Returns the partition directories at or under `path`.
 fn directories_of(path: &Path) -> Result<Vec<PathBuf>, ShowError> {
     let found = partitions(path)?;
     if found.is_empty() {
-        return Err(ShowError::Said("there is no segment in this directory".to_owned()));
+        return Err(ShowError::Said("no log segments in this directory".to_owned()));
     }
     Ok(found)
 }
@@ -463,7 +468,7 @@ fn logs_of(directory: &Path) -> io::Result<Vec<PathBuf>> {
     Ok(logbus_offline::dump::segments(directory)?.into_iter().map(|(log, _)| log).collect())
 }
 
-/// Bytes of the logs that a path names: what the time goes into.
+/// Returns the total size of the log segments at or under `path`, for the progress bar.
 fn all_bytes(path: &Path) -> u64 {
     if !path.is_dir() {
         return bytes_to_read(path);
@@ -472,7 +477,7 @@ fn all_bytes(path: &Path) -> u64 {
     directories.iter().flat_map(|dir| logs_of(dir).unwrap_or_default()).map(|log| bytes_to_read(&log)).sum()
 }
 
-/// Bytes of a log. Indexes and snapshots are small.
+/// Returns the size of a log segment or metadata snapshot. Indexes and producer snapshots are small and count as 0.
 fn bytes_to_read(path: &Path) -> u64 {
     match path.extension().and_then(|extension| extension.to_str()) {
         Some("log" | "checkpoint") => path.metadata().map_or(0, |metadata| metadata.len()),

@@ -6,15 +6,15 @@ use clap::Subcommand;
 
 use super::error::{CliError, Exit};
 
-/// The verbs.
+/// Subcommands of `logbus metadata`.
 #[derive(Debug, Subcommand)]
 pub enum Verb {
-    /// Walk the state that a metadata log or snapshot holds, without a broker
+    /// Browse a metadata log or snapshot offline
     Shell(shell::Args),
 }
 
 impl Verb {
-    /// Runs the verb.
+    /// Runs the subcommand.
     pub fn run(self) -> Result<Exit, CliError> {
         match self {
             Verb::Shell(args) => args.run(),

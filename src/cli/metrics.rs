@@ -15,21 +15,21 @@ use super::display;
 use super::error::{CliError, Exit};
 use logbus_ops::metrics::{self, Family, MetricsError, Sample};
 
-/// The verbs.
+/// Subcommands of `logbus metrics`.
 #[derive(Debug, Subcommand)]
 pub enum Verb {
-    /// List the metrics of a broker, with what they count
+    /// List a broker's metrics with their descriptions
     List(list::Args),
-    /// Show the numbers of metrics
+    /// Show the current values of metrics
     Get(get::Args),
-    /// Show numbers again and again, and how fast they change
+    /// Poll metrics and show their rate of change
     Watch(watch::Args),
-    /// List what brokers ask of clients' metrics, and of which clients
+    /// List client metrics subscriptions
     Subscriptions(subscriptions::Args),
 }
 
 impl Verb {
-    /// Runs the verb.
+    /// Runs the subcommand.
     pub fn run(self) -> Result<Exit, CliError> {
         match self {
             Verb::List(args) => args.run(),
@@ -40,10 +40,10 @@ impl Verb {
     }
 }
 
-/// Which broker's metrics.
+/// Options for connecting to a broker's admin daemon.
 #[derive(Clone, Debug, Args)]
 struct Admin {
-    /// The admin daemon of the broker
+    /// URL of the broker's admin daemon
     #[arg(
         short,
         long,
@@ -53,10 +53,10 @@ struct Admin {
         help_heading = "Cluster"
     )]
     admin: String,
-    /// Java client properties: whom to trust at https://, and who asks
+    /// Java client properties file with the TLS and SASL configs
     #[arg(long, value_name = "FILE", help_heading = "Cluster")]
     command_config: Option<PathBuf>,
-    /// Longest time for an answer
+    /// Request timeout
     #[arg(long, value_name = "TIME", default_value = "10s", value_parser = display::parse_duration, help_heading = "Cluster")]
     timeout: Duration,
 }
@@ -72,16 +72,15 @@ impl Admin {
 impl From<MetricsError> for CliError {
     fn from(error: MetricsError) -> CliError {
         let message = error.to_string();
-        let hint = "a logbus broker prints the address of its admin daemon when it is ready; --admin takes it";
+        let hint = "set --admin to the admin daemon's URL, which a logbus broker prints at startup";
         match error {
-            MetricsError::Address(_) => {
-                CliError::usage(message).with_hint("write http://HOST:PORT or https://HOST:PORT")
-            }
+            MetricsError::Address(_) => CliError::usage(message).with_hint("use http://HOST:PORT or https://HOST:PORT"),
             MetricsError::Security { .. } => CliError::failed(message).with_hint(
-                "--command-config names a file with ssl.truststore.location, sasl.mechanism and sasl.jaas.config",
+                "use --command-config with a file that sets ssl.truststore.location, sasl.mechanism and \
+                 sasl.jaas.config",
             ),
             MetricsError::Refused { ref status, .. } if status.contains(" 401") => CliError::failed(message)
-                .with_hint("it wants a login: --command-config takes the file that the other commands take"),
+                .with_hint("authentication is required: pass the same --command-config file as for other commands"),
             MetricsError::Unreachable { .. } | MetricsError::Late(_) => {
                 CliError::failed(message).with_exit(Exit::Unreachable).with_hint(hint)
             }
@@ -90,24 +89,24 @@ impl From<MetricsError> for CliError {
     }
 }
 
-/// What metrics are meant: names, or beginnings of names that end in `*`; and labels that they must have.
+/// Selects metrics by name, or by a prefix that ends in `*`, and by label.
 #[derive(Clone, Debug, Args)]
 struct Wanted {
-    /// Names; `kafka_log_*` for all that begin so
+    /// Metric names; end a name with * to match a prefix, as in `kafka_log_*`
     #[arg(required = true, value_name = "METRIC")]
     names: Vec<String>,
-    /// Only numbers with this label
+    /// Only show samples with this label
     #[arg(short, long = "label", value_name = "NAME=VALUE", value_parser = super::configs::parse_pair)]
     labels: Vec<(String, String)>,
 }
 
 impl Wanted {
-    /// The numbers that are meant; an error names what there is none of.
+    /// Returns the matching samples. Fails if a name matches no metric.
     fn of(&self, families: Vec<Family>) -> Result<Vec<Sample>, CliError> {
         for name in &self.names {
             if !families.iter().any(|family| fits(&family.name, name)) {
-                return Err(CliError::failed(format!("there is no metric {name}"))
-                    .with_hint("`logbus metrics list` shows those there are"));
+                return Err(CliError::failed(format!("metric {name} does not exist"))
+                    .with_hint("run `logbus metrics list` to see the available metrics"));
             }
         }
         let meant = |family: &Family| self.names.iter().any(|name| fits(&family.name, name));
@@ -120,7 +119,7 @@ fn fits(name: &str, wanted: &str) -> bool {
     wanted.strip_suffix('*').map_or(name == wanted, |begin| name.starts_with(begin))
 }
 
-/// A number as people read it: whole ones without a fraction.
+/// Formats a value, without a fraction if it is a whole number.
 fn number(value: f64) -> String {
     if value.fract() == 0.0 && value.abs() < 1e15 { format!("{value:.0}") } else { format!("{value}") }
 }

@@ -11,30 +11,30 @@ use super::error::{CliError, Exit};
 use super::output::say;
 use logbus_machine::profiles::{ProfileError, Profiles};
 
-/// The verbs.
+/// Subcommands of `logbus profiles`.
 #[derive(Debug, Subcommand)]
 pub enum Verb {
-    /// Keep a way to reach a cluster under a name
+    /// Create a connection profile
     Create(create::Args),
-    /// Choose the profile for commands that name no cluster
+    /// Set the default profile
     Use(UseArgs),
     /// List profiles
     List(list::Args),
-    /// Show a profile's settings, without its secrets
+    /// Show a profile's configuration, with secrets hidden
     Show(show::Args),
     /// Delete profiles
     Delete(DeleteArgs),
-    /// Make a profile of a file with Java client properties
+    /// Create a profile from a Java client properties file
     Import(import::Args),
 }
 
-/// Choose the profile for commands that name no cluster
+/// Set the default profile
 #[derive(Debug, clap::Args)]
 pub struct UseArgs {
-    /// The profile
+    /// Profile to use when a command does not specify a cluster
     #[arg(value_name = "NAME", required_unless_present = "none")]
     name: Option<String>,
-    /// Use none
+    /// Unset the default profile
     #[arg(long, conflicts_with = "name")]
     none: bool,
 }
@@ -42,13 +42,13 @@ pub struct UseArgs {
 /// Delete profiles
 #[derive(Debug, clap::Args)]
 pub struct DeleteArgs {
-    /// The profiles
+    /// Profiles to delete
     #[arg(value_name = "NAME", required = true)]
     names: Vec<String>,
 }
 
 impl Verb {
-    /// Runs the verb.
+    /// Runs the subcommand.
     pub fn run(self) -> Result<Exit, CliError> {
         match self {
             Verb::Create(args) => args.run(),
@@ -65,7 +65,7 @@ impl UseArgs {
     fn run(self) -> Result<Exit, CliError> {
         Profiles::of_user()?.choose(self.name.as_deref())?;
         match self.name {
-            Some(name) => say(&format!("profile {name} is in use\n"))?,
+            Some(name) => say(&format!("now using profile {name}\n"))?,
             None => say("no profile is in use\n")?,
         }
         Ok(Exit::Done)
@@ -96,11 +96,11 @@ impl DeleteArgs {
 impl From<ProfileError> for CliError {
     fn from(error: ProfileError) -> CliError {
         let hint = match &error {
-            ProfileError::Unknown(_) => "`logbus profiles list` shows the profiles there are",
-            ProfileError::Exists(_) => "--force replaces it",
+            ProfileError::Unknown(_) => "run `logbus profiles list` to see the available profiles",
+            ProfileError::Exists(_) => "use --force to replace it",
             ProfileError::Name(_) => "choose a name such as prod-eu",
-            ProfileError::Homeless => "set HOME",
-            ProfileError::File { .. } => "`ls -ld` shows what stands there",
+            ProfileError::Homeless => "set the HOME environment variable",
+            ProfileError::File { .. } => "check the path and its permissions with `ls -ld`",
         };
         CliError::failed(error.to_string()).with_hint(hint)
     }

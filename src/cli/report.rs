@@ -7,17 +7,17 @@ use clap::Subcommand;
 
 use super::error::{CliError, Exit};
 
-/// The verbs.
+/// Subcommands of `logbus report`.
 #[derive(Debug, Subcommand)]
 pub enum Verb {
-    /// Show topics and groups that nobody seems to use
+    /// Find topics and groups that appear to be unused
     Stale(stale::Args),
-    /// Show what topics need of disks and networks
+    /// Estimate the disk space and network bandwidth that topics need
     Capacity(capacity::Args),
 }
 
 impl Verb {
-    /// Runs the verb.
+    /// Runs the subcommand.
     pub fn run(self) -> Result<Exit, CliError> {
         match self {
             Verb::Stale(args) => args.run(),

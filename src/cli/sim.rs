@@ -1,4 +1,4 @@
-//! `logbus sim`: a cluster under simulated faults, and histories of clients, judged.
+//! `logbus sim`: runs a simulated cluster with fault injection, and checks client histories.
 
 mod check;
 mod report;
@@ -9,13 +9,14 @@ use clap::{Subcommand, ValueEnum};
 
 use super::error::{CliError, Exit};
 use super::output::{print_json, say};
+use logbus_model::plural;
 use logbus_sim::{Options, SeedReport, run_seed};
 use report::Totals;
 
-/// The form of an answer.
+/// Output format.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 enum Form {
-    /// Lines for a person
+    /// Human-readable text
     Text,
     /// One JSON document
     Json,
@@ -23,39 +24,40 @@ enum Form {
 
 #[derive(Debug, Subcommand)]
 enum Verb {
-    /// Look for lost, doubled, reordered and made-up records in what clients recorded
+    /// Check a client history for lost, duplicated, reordered and phantom records
     Check(check::Args),
 }
 
-/// Run a whole cluster on simulated time, break it, and check that nothing is lost
+/// Run a deterministic cluster simulation with fault injection
 ///
-/// Machines are killed, lose power, stand still and lose their clocks; links are cut, slow, and lose and repeat messages.
-/// Then everything heals, and the cluster must be whole again within a minute of its time, with every acknowledged record
-/// in its place. A seed decides everything: the same seed with the same number of steps is the same run.
+/// The cluster runs on simulated time. Nodes crash, lose power, pause and suffer clock jumps. The network is
+/// partitioned, and delays, drops and duplicates messages. All faults are then healed, and the cluster must recover
+/// within one simulated minute with every acknowledged record in place. Runs are deterministic: the same seed and
+/// number of steps reproduce the same run.
 ///
-/// Exits with 5 when a rule does not hold.
+/// Exits with 5 if an invariant is violated.
 #[derive(Debug, clap::Args)]
 #[command(args_conflicts_with_subcommands = true)]
 pub struct Args {
     #[command(subcommand)]
     verb: Option<Verb>,
-    /// The first seed
+    /// First seed
     #[arg(long, value_name = "N", default_value_t = 0)]
     seed: u64,
-    /// How many seeds, from the first on
+    /// Number of consecutive seeds to run
     #[arg(long, value_name = "COUNT", default_value_t = 1, value_parser = clap::value_parser!(u64).range(1..))]
     seeds: u64,
-    /// Faults in each seed
+    /// Number of faults to inject per seed
     #[arg(long, value_name = "N", default_value_t = 1000, value_parser = clap::value_parser!(u64).range(1..))]
     steps: u64,
-    /// Write what the clients of the last seed did and saw into this file, for `logbus sim check`
+    /// Write the client history of the last seed to this file, for `logbus sim check`
     #[arg(long, value_name = "FILE")]
     history: Option<PathBuf>,
     /// Print every event to standard error
     #[arg(long)]
     trace: bool,
-    /// Form of the answer
-    #[arg(short = 'o', long, value_enum, default_value_t = Form::Text, value_name = "FORM", help_heading = "Output")]
+    /// Output format
+    #[arg(short = 'o', long, value_enum, default_value_t = Form::Text, value_name = "FORMAT", help_heading = "Output")]
     output: Form,
 }
 
@@ -91,19 +93,20 @@ impl Args {
             Form::Text => say(&totals.in_words())?,
         }
         if let Some(first) = failed.first() {
-            let error = CliError::failed(format!("{} of {} seeds break a rule", failed.len(), self.seeds));
-            let hint = format!("`logbus sim --seed {} --steps {}` is the same run again", first.seed, self.steps);
+            let error =
+                CliError::failed(format!("{} of {} violated an invariant", failed.len(), plural(self.seeds, "seed")));
+            let hint = format!("reproduce it with `logbus sim --seed {} --steps {}`", first.seed, self.steps);
             return Err(error.with_exit(Exit::ConditionFails).with_hint(hint));
         }
         let missed = totals.missed();
         if missed.is_empty() || totals.steps < ENOUGH_STEPS {
             return Ok(Exit::Done);
         }
-        let error = CliError::failed(format!("so many faults, and never one of these: {}", missed.join(", ")));
-        let hint = "a fault that never hits proves nothing: try other seeds";
+        let error = CliError::failed(format!("these faults never occurred during the run: {}", missed.join(", ")));
+        let hint = "the run does not cover these faults: try other seeds";
         Err(error.with_exit(Exit::ConditionFails).with_hint(hint))
     }
 }
 
-/// From so many faults on, each kind must have hit.
+/// Number of steps from which every kind of fault must have occurred at least once.
 const ENOUGH_STEPS: u64 = 20_000;

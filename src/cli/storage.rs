@@ -9,19 +9,19 @@ use super::error::{CliError, Exit};
 use super::output::say;
 use logbus_model::Uuid;
 
-/// The verbs.
+/// Subcommands of `logbus storage`.
 #[derive(Debug, Subcommand)]
 pub enum Verb {
-    /// Print a fresh id for a cluster
+    /// Generate a random cluster ID
     RandomUuid,
-    /// Prepare data directories for a node
+    /// Format a node's log directories
     Format(format::Args),
-    /// Show whose the files in data directories are
+    /// Show the cluster, node and size of log directories
     Info(info::Args),
 }
 
 impl Verb {
-    /// Runs the verb.
+    /// Runs the subcommand.
     pub fn run(self) -> Result<Exit, CliError> {
         match self {
             Verb::RandomUuid => {

@@ -10,21 +10,21 @@ use super::table::Table;
 use crate::style::Style;
 use logbus_ops::tokens::{Principal, Token};
 
-/// The verbs.
+/// Subcommands of `logbus tokens`.
 #[derive(Debug, Subcommand)]
 pub enum Verb {
-    /// List the tokens that one may see
+    /// List the delegation tokens that you are authorized to see
     List(list::Args),
-    /// Make a token
+    /// Create a delegation token
     Create(change::CreateArgs),
-    /// Let a token live longer
+    /// Renew a delegation token
     Renew(change::RenewArgs),
-    /// Let a token expire; at once if no time is given
+    /// Expire a delegation token, immediately or after a delay
     Expire(change::ExpireArgs),
 }
 
 impl Verb {
-    /// Runs the verb.
+    /// Runs the subcommand.
     pub fn run(self) -> Result<Exit, CliError> {
         match self {
             Verb::List(args) => args.run(),
@@ -35,9 +35,10 @@ impl Verb {
     }
 }
 
-/// Reads `User:alice`.
+/// Parses a principal such as `User:alice`.
 fn parse_principal(text: &str) -> Result<Principal, String> {
-    logbus_ops::acls::parse_principal(text).map_err(|_| format!("`{text}` is not TYPE:NAME, as User:alice"))
+    logbus_ops::acls::parse_principal(text)
+        .map_err(|_| format!("`{text}` is not a principal: expected TYPE:NAME, such as User:alice"))
 }
 
 fn table(found: &[Token], wide: bool, style: Style) -> Table {

@@ -27,33 +27,37 @@ use logbus_watch::findings::Lack;
 use logbus_watch::recording::{Player, Recording};
 use logbus_watch::{ClusterSource, Document, Picture};
 
-/// Watch the cluster live: topics, partitions at risk, groups and their lag; `a` acts on what is under the cursor
+/// Show a live dashboard of the cluster
+///
+/// The dashboard shows topics, partitions at risk, and consumer groups with their lag. Press `a` for actions on the
+/// selected row.
 #[derive(Debug, clap::Args)]
 pub struct Args {
     #[command(flatten)]
     connect: Connect,
-    /// Time between samples
+    /// Refresh interval
     #[arg(long, short, value_name = "TIME", default_value = "1s", value_parser = display::parse_duration)]
     interval: Duration,
-    /// The tab to begin with
+    /// Tab to open first
     #[arg(long, short = 's', value_enum, default_value = "overview")]
     screen: Tab,
     /// Print one frame as text and exit
     #[arg(long)]
     once: bool,
-    /// Form of what --once prints
-    #[arg(short = 'o', long = "output", value_enum, value_name = "FORM", default_value = "table", requires = "once")]
+    /// Output format for --once
+    #[arg(short = 'o', long = "output", value_enum, value_name = "FORMAT", default_value = "table", requires = "once")]
     output: Form,
-    /// Width and height of that frame [default: the terminal's, else 80x24]
+    /// Frame size for --once [default: the terminal size, or 80x24]
     #[arg(long, value_name = "WIDTHxHEIGHT", value_parser = parse_size, requires = "once")]
     size: Option<(u16, u16)>,
-    /// Keep what is seen in a new file; without a terminal, as in a service, that is all that is done
+    /// Record the session to a new file; without a terminal, as in a service, only record
     #[arg(long, value_name = "FILE", conflicts_with = "once")]
     record: Option<PathBuf>,
-    /// Show what was kept in a file, and ask no cluster
+    /// Replay a recording instead of connecting to a cluster
     #[arg(long, value_name = "FILE", conflicts_with = "record")]
     replay: Option<PathBuf>,
-    /// The time to begin the replay at, as in 02:14 or -10m before its end [default: its beginning, with --once its end]
+    /// Time at which to start the replay, such as 02:14, or -10m from the end [default: the start, or the end with
+    /// --once]
     #[arg(long, value_name = "TIME", requires = "replay", allow_hyphen_values = true)]
     at: Option<String>,
     /// Replication throttle per broker, in bytes per second, for a drain that is started from top
@@ -63,7 +67,7 @@ pub struct Args {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 enum Form {
-    /// The frame
+    /// One frame as text
     Table,
     /// All tabs as one JSON document with a schema version
     Json,
@@ -98,7 +102,7 @@ impl From<Tab> for Screen {
     }
 }
 
-/// The picture with what is looked at only where its tab is asked for, and null elsewhere.
+/// The `-o json` document. Data that is only polled for its own tab is null unless that tab is selected.
 #[derive(Serialize)]
 struct Tabs<'a> {
     #[serde(flatten)]
@@ -129,11 +133,11 @@ fn parse_size(text: &str) -> Result<(u16, u16), String> {
 impl Args {
     /// Runs the command.
     pub fn run(self) -> Result<Exit, CliError> {
-        // Who records without a screen needs none.
+        // Recording without a terminal draws nothing.
         let is_drawn = !self.once && (self.record.is_none() || std::io::stdout().is_terminal());
         if is_drawn && terminal::is_dumb() {
-            let error = CliError::usage("top draws a screen, and this terminal takes lines alone (TERM=dumb)");
-            return Err(error.with_hint("`logbus top --once` prints one frame"));
+            let error = CliError::usage("top needs a full-screen terminal, but TERM=dumb");
+            return Err(error.with_hint("use `logbus top --once` to print one frame"));
         }
         let mut options = Options {
             bootstrap: String::new(),
@@ -149,7 +153,7 @@ impl Args {
         }
         let (config, _) = self.connect.settings()?;
         options.bootstrap = config.bootstrap.join(",");
-        // Two threads: a slow cluster must not make keys wait.
+        // Use two threads, so that a slow cluster does not delay key presses.
         let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(2).enable_all().build()?;
         let cluster = Cluster::new(config);
         let hands = acts::Hands::new(cluster.clone(), self.connect.typed(), self.throttle);
@@ -168,15 +172,15 @@ impl Args {
         runtime.shutdown_background();
         if let Some(undo) = drains.running() {
             let status = SuggestedCommand::new("partitions reassign status").arg(undo.display());
-            note!("The drain is still running. When it has finished, this removes its throttle:");
+            note!("The drain is still running. When it finishes, remove its throttle with:");
             note!("  {}", acts::on_cluster(&status, &self.connect.typed()));
         }
         match result {
             Ok(lacks) if lacks.is_empty() => Ok(Exit::Done),
-            // The frame is there, and does not show all.
+            // The frame was printed, but some data is missing from it.
             Ok(lacks) => {
                 for Lack { text, next } in lacks {
-                    CliError::failed(text).with_hint(format!("`{next}` shows more")).print();
+                    CliError::failed(text).with_hint(format!("run `{next}` for details")).print();
                 }
                 Ok(Exit::Partly)
             }
@@ -189,10 +193,10 @@ impl Args {
     }
 }
 
-/// Shows a recording.
+/// Replays a recording.
 fn replay(path: &Path, at: Option<&str>, output: Form, options: Options) -> Result<Exit, CliError> {
     let recording = Recording::open(path)
-        .map_err(|e| CliError::failed(e.to_string()).with_hint("`logbus top --record FILE` makes one"))?;
+        .map_err(|e| CliError::failed(e.to_string()).with_hint("create a recording with `logbus top --record FILE`"))?;
     let at = at.map(|text| tui::moment_of(&recording, text)).transpose().map_err(CliError::usage)?;
     if output == Form::Json {
         let (mut picture, (_, until)) = (Picture::default(), recording.span());
@@ -207,10 +211,10 @@ fn replay(path: &Path, at: Option<&str>, output: Form, options: Options) -> Resu
 
 fn refused(error: &TopError) -> CliError {
     match error {
-        TopError::NotATerminal => CliError::usage("top needs a terminal, and this is not one")
-            .with_hint("`logbus top --once` prints one frame into a pipe"),
+        TopError::NotATerminal => CliError::usage("top requires a terminal")
+            .with_hint("use `logbus top --once` to print one frame to a pipe or file"),
         TopError::Unrecorded { source, .. } if source.kind() == ErrorKind::AlreadyExists => {
-            CliError::failed(error.to_string()).with_hint("a recording is never written over another: name a new file")
+            CliError::failed(error.to_string()).with_hint("recordings are never overwritten: choose a new file name")
         }
         error => CliError::failed(error.to_string()),
     }
@@ -221,7 +225,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn sizes_are_two_numbers_in_bounds() {
+    fn parses_sizes_and_rejects_out_of_range_values() {
         assert_eq!(parse_size("200x50"), Ok((200, 50)));
         for bad in ["200", "0x5", "x", "80x99999", "80x-1"] {
             assert!(parse_size(bad).is_err(), "{bad}");

@@ -1,4 +1,4 @@
-//! `logbus users`: who may log in by SCRAM.
+//! `logbus users`: manages SCRAM credentials.
 
 mod change;
 mod list;
@@ -8,19 +8,19 @@ use clap::{Subcommand, ValueEnum};
 use super::error::{CliError, Exit};
 use logbus_model::ScramMechanism;
 
-/// The verbs.
+/// Subcommands of `logbus users`.
 #[derive(Debug, Subcommand)]
 pub enum Verb {
-    /// List users and their credentials
+    /// List users and their SCRAM credentials
     List(list::Args),
-    /// Give a user a password
+    /// Create or update a user's SCRAM credential
     SetScram(change::SetArgs),
-    /// Take a user's password away
+    /// Delete a user's SCRAM credential
     DeleteScram(change::DeleteArgs),
 }
 
 impl Verb {
-    /// Runs the verb.
+    /// Runs the subcommand.
     pub fn run(self) -> Result<Exit, CliError> {
         match self {
             Verb::List(args) => args.run(),
@@ -30,7 +30,7 @@ impl Verb {
     }
 }
 
-/// A mechanism as it is typed.
+/// A SCRAM mechanism on the command line.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub enum Mechanism {
     /// SCRAM-SHA-256

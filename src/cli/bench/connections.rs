@@ -10,13 +10,13 @@ use crate::output::Output;
 use crate::table::Table;
 use logbus_ops::bench::{self, ConnectionsBench};
 
-/// What idle connections cost a broker
+/// Measure the broker's memory and CPU usage with idle connections
 #[derive(Debug, clap::Args)]
 pub struct Args {
-    /// Connections to open
+    /// Number of connections to open
     #[arg(value_name = "N", default_value = "1000")]
     connections: usize,
-    /// How long to hold them
+    /// How long to keep the connections open
     #[arg(long, value_name = "TIME", default_value = "5s", value_parser = display::parse_duration)]
     hold: Duration,
     #[command(flatten)]

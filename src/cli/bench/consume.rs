@@ -8,18 +8,18 @@ use crate::output::Output;
 use crate::table::Table;
 use logbus_ops::bench::{self, ConsumeBench};
 
-/// How fast the cluster gives records
+/// Measure consume throughput
 #[derive(Debug, clap::Args)]
 pub struct Args {
-    /// The topic, read from its start
+    /// Topic to consume from the beginning
     topic: String,
-    /// Stop after so many records; where the log ends now without it
+    /// Stop after this many records [default: stop at the current log end offset]
     #[arg(short = 'n', long, value_name = "N")]
     records: Option<u64>,
-    /// Bytes of one partition in one answer
+    /// Maximum bytes per partition in a fetch response
     #[arg(long, value_name = "SIZE", default_value = "1MiB", value_parser = display::parse_size)]
     partition_bytes: u64,
-    /// Connections at most, each with a thread and partitions of its own
+    /// Maximum number of connections; each has its own thread and partitions
     #[arg(long, value_name = "N", default_value = "1")]
     connections: usize,
     #[command(flatten)]

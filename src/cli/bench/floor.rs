@@ -9,13 +9,13 @@ use crate::output::Output;
 use crate::table::Table;
 use logbus_ops::bench::{self, FloorBench};
 
-/// What the kernel alone takes for a gigabyte in and out
+/// Measure the kernel's own cost of receiving, storing and sending data
 #[derive(Debug, clap::Args)]
 pub struct Args {
-    /// Bytes each way
+    /// Amount of data to transfer in each direction
     #[arg(long, value_name = "SIZE", default_value = "2GiB", value_parser = display::parse_size)]
     bytes: u64,
-    /// Where the file goes: the disk that the broker's log would be on
+    /// Directory for the test file; use the disk that would store the broker's logs
     #[arg(long, value_name = "DIR", default_value = ".")]
     dir: PathBuf,
     #[command(flatten)]
@@ -27,8 +27,8 @@ impl Args {
         let bench = FloorBench { bytes: self.bytes, dir: self.dir };
         let result = watched(Some(2 * self.bytes), "bytes", |progress| bench::floor(&bench, &progress));
         let report = result.map_err(|e| {
-            CliError::failed(format!("cannot measure in {}: {e}", bench.dir.display()))
-                .with_hint("--dir names a directory with room for --bytes")
+            CliError::failed(format!("cannot run the benchmark in {}: {e}", bench.dir.display()))
+                .with_hint("set --dir to a writable directory with enough free space for --bytes")
         })?;
         self.output.show("bench-floor", &report, Vec::new, |_, style| {
             let mut table = Table::new(&["WAY", ">BYTES", ">SECONDS", ">RATE", ">CPU S/GB"]);

@@ -10,30 +10,30 @@ use crate::output::Output;
 use crate::table::Table;
 use logbus_ops::bench::{self, LatencyBench};
 
-/// How long a record takes at a fixed rate
+/// Measure acknowledgement and end-to-end latency at a fixed rate
 #[derive(Debug, clap::Args)]
 pub struct Args {
-    /// The topic; the records go to its first partition, and nobody else may write there meanwhile
+    /// Topic to use; records go to its first partition, which must have no other producers
     topic: String,
-    /// Records a second
+    /// Records per second
     #[arg(long, value_name = "N", default_value = "1000", value_parser = parse_rate)]
     rate: f64,
-    /// Records of a batch, which is a request; they are due together
+    /// Records per batch; they are scheduled together and sent in one request
     #[arg(long, value_name = "N", default_value = "1", value_parser = clap::value_parser!(u64).range(1..=100_000))]
     batch_records: u64,
-    /// How long to send
+    /// How long to produce
     #[arg(long, value_name = "TIME", default_value = "10s", value_parser = display::parse_duration)]
     duration: Duration,
-    /// Bytes of a value
+    /// Size of each record value
     #[arg(short, long, value_name = "SIZE", default_value = "100", value_parser = display::parse_size)]
     size: u64,
-    /// all or 1
+    /// Required acknowledgements: all or 1
     #[arg(long, value_name = "ACKS", default_value = "all", value_parser = parse_answered_acks)]
     acks: i16,
-    /// How many read the records back, each all of them, on connections of their own
+    /// Number of consumers; each reads every record over its own connection
     #[arg(long, value_name = "N", default_value = "1", value_parser = clap::value_parser!(u16).range(1..=1000))]
     consumers: u16,
-    /// Do not read the records back
+    /// Measure only acknowledgement latency; do not consume the records
     #[arg(long, conflicts_with = "consumers")]
     ack_only: bool,
     #[command(flatten)]
@@ -75,7 +75,7 @@ impl Args {
         let expected = report.sent * consumers as u64;
         if report.received < expected {
             return Err(CliError::failed(format!(
-                "{} of {expected} records did not come back within 10s",
+                "{} of {expected} records did not reach a consumer within 10s",
                 expected - report.received,
             )));
         }

@@ -4,13 +4,13 @@ use crate::error::{CliError, Exit};
 use crate::output::say;
 use logbus_ops::bench::NullBroker;
 
-/// A broker that answers at once and stores nothing, to measure clients against
+/// Run a broker that responds immediately and stores nothing, to benchmark clients
 #[derive(Debug, clap::Args)]
 pub struct Args {
-    /// Where to listen; clients are told the same address
+    /// Address to listen on and to advertise to clients
     #[arg(long, value_name = "HOST:PORT", default_value = "127.0.0.1:9092")]
     listener: String,
-    /// Partitions of every topic
+    /// Number of partitions per topic
     #[arg(long, value_name = "N", default_value = "1")]
     partitions: i32,
 }
@@ -21,7 +21,7 @@ impl Args {
         runtime.block_on(async {
             let broker = NullBroker::bind(&self.listener, self.partitions).await.map_err(|e| {
                 CliError::failed(format!("cannot listen on {}: {e}", self.listener))
-                    .with_hint("--listener names another address")
+                    .with_hint("choose another address with --listener")
             })?;
             say(&format!("logbus null broker ready: kafka {}\n", broker.address()))?;
             tokio::select! {

@@ -11,25 +11,25 @@ use crate::style::Style;
 use crate::table::Table;
 use logbus_ops::bench::{self, Growth, PartitionsBench};
 
-/// What idle partitions cost a broker
+/// Measure the broker's memory and CPU usage with idle partitions
 #[derive(Debug, clap::Args)]
 pub struct Args {
-    /// Partitions to create
+    /// Total number of partitions to create
     #[arg(value_name = "N", default_value = "1000")]
     partitions: u64,
-    /// Topics that they belong to
+    /// Number of topics to spread the partitions over
     #[arg(long, value_name = "N", default_value = "10")]
     topics: u64,
-    /// What the topics' names begin with; a number follows
-    #[arg(long, value_name = "TEXT", default_value = "logbus-bench-")]
+    /// Topic name prefix; a number is appended
+    #[arg(long, value_name = "PREFIX", default_value = "logbus-bench-")]
     prefix: String,
-    /// Replicas of each
+    /// Replication factor of the topics
     #[arg(long, value_name = "N", default_value = "1")]
     replication_factor: i16,
-    /// How long to watch the idle broker afterwards
+    /// How long to measure the idle broker after the topics are created
     #[arg(long, value_name = "TIME", default_value = "1s", value_parser = display::parse_duration)]
     hold: Duration,
-    /// Leave the topics there
+    /// Do not delete the topics afterwards
     #[arg(long)]
     keep: bool,
     #[command(flatten)]
@@ -67,7 +67,11 @@ impl Args {
             bench::partitions(&cluster, &bench, &progress).await
         })
         .map_err(|e: CliError| {
-            if e.has_hint() { e } else { e.with_hint("`logbus brokers list` shows who could hold replicas") }
+            if e.has_hint() {
+                e
+            } else {
+                e.with_hint("run `logbus brokers list` to see which brokers are available for replicas")
+            }
         })?;
         self.output.show("bench-partitions", &report, Vec::new, |_, style| {
             let mut columns = vec![">PARTITIONS", ">TOPICS", ">SECONDS TO CREATE"];

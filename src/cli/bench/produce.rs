@@ -11,36 +11,36 @@ use crate::table::Table;
 use logbus_ops::bench::{self, ProduceBench};
 use logbus_wire::compression::Compression;
 
-/// How fast the cluster takes records
+/// Measure produce throughput
 #[derive(Debug, clap::Args)]
 pub struct Args {
-    /// The topic; its partitions take turns
+    /// Topic to produce to; batches go to its partitions round-robin
     topic: String,
-    /// Records in all
+    /// Total number of records
     #[arg(short = 'n', long, value_name = "N", default_value = "1000000")]
     records: u64,
-    /// Stop after this time, whatever was sent
+    /// Stop after this time, even if fewer records were sent
     #[arg(long, value_name = "TIME", value_parser = display::parse_duration)]
     duration: Option<Duration>,
-    /// Bytes of a value
+    /// Size of each record value
     #[arg(short, long, value_name = "SIZE", default_value = "100", value_parser = display::parse_size)]
     size: u64,
-    /// Records of a batch, which is a request
+    /// Records per batch; each batch is one request
     #[arg(long, value_name = "N", default_value = "500")]
     batch_records: usize,
-    /// none, gzip, snappy, lz4, zstd
+    /// Compression codec: none, gzip, snappy, lz4 or zstd
     #[arg(short = 'z', long, value_name = "CODEC", default_value = "none", value_parser = parse_codec)]
     compression: Compression,
-    /// all, 1 or 0
+    /// Required acknowledgements: all, 1 or 0
     #[arg(long, value_name = "ACKS", default_value = "all", value_parser = parse_acks)]
     acks: i16,
-    /// Requests under way at once on one connection
+    /// Maximum number of in-flight requests per connection
     #[arg(long, value_name = "N", default_value = "5")]
     in_flight: usize,
-    /// Connections, each with a thread of its own
+    /// Number of connections; each has its own thread
     #[arg(long, value_name = "N", default_value = "1")]
     connections: usize,
-    /// Records a second in all; latency then counts from when a request was due. As fast as it goes without it
+    /// Total records per second; latency is then measured from each request's scheduled time [default: unlimited]
     #[arg(long, value_name = "N", value_parser = parse_rate)]
     rate: Option<f64>,
     #[command(flatten)]

@@ -1,4 +1,4 @@
-//! The broker's log: lines on stderr.
+//! Sets up the broker's logging to stderr.
 
 use std::io::IsTerminal as _;
 
@@ -7,7 +7,7 @@ use tracing_subscriber::EnvFilter;
 use super::LogFormat;
 use logbus_cli_common::terminal::Shown;
 
-/// Events to show unless `LOGBUS_LOG` says otherwise. The consensus engine's own chatter is for its developers.
+/// Log filter used unless `LOGBUS_LOG` is set. openraft's verbose output is only useful to its developers.
 const DEFAULT_FILTER: &str = "info,openraft=error";
 
 /// Sends the log to stderr. `LOGBUS_LOG` takes a filter such as `debug` or `logbus::broker=debug`.
@@ -21,7 +21,7 @@ pub(super) fn start(format: LogFormat) {
             Shown::log(stderr, is_terminal)
         })
         .with_target(false);
-    // A second call in one process changes nothing, and that is no reason to stop.
+    // Initializing twice in one process has no effect, so the error is ignored.
     let _ = match format {
         LogFormat::Text => {
             let colour = std::io::stderr().is_terminal() && std::env::var_os("NO_COLOR").is_none();

@@ -1,4 +1,4 @@
-//! The broker's settings, from file and flags; and the first format of a new directory.
+//! Loads the broker's configuration from file and flags, and formats new log directories.
 
 use std::fs;
 
@@ -11,7 +11,7 @@ use logbus_client::text_file::not_text;
 use logbus_config::{BrokerConfig, ConfigError, ListenerError};
 use logbus_model::Properties;
 
-/// Reads the file, lays the flags over it, and checks the whole.
+/// Reads the config file, applies the flags on top, and validates the result.
 pub(super) fn load(args: &Broker) -> Result<BrokerConfig, CliError> {
     let mut properties = match &args.config {
         None => Properties::new(),
@@ -27,7 +27,7 @@ pub(super) fn load(args: &Broker) -> Result<BrokerConfig, CliError> {
     if let Some(listener) = &args.listener {
         let listener = if listener.contains("://") { listener.clone() } else { format!("PLAINTEXT://{listener}") };
         properties.set("listeners", &listener);
-        // What the file advertises belongs to the file's listeners.
+        // The file's advertised listeners refer to the listeners that were just replaced.
         properties.remove("advertised.listeners");
     }
     if let Some(admin) = &args.admin_listener {
@@ -38,8 +38,9 @@ pub(super) fn load(args: &Broker) -> Result<BrokerConfig, CliError> {
         properties.remove("broker.id");
     }
     for pair in &args.overrides {
-        let (key, value) =
-            pair.split_once('=').ok_or_else(|| CliError::usage(format!("--override {pair}: write KEY=VALUE")))?;
+        let (key, value) = pair
+            .split_once('=')
+            .ok_or_else(|| CliError::usage(format!("invalid --override {pair}: expected KEY=VALUE")))?;
         properties.set(key.trim(), value.trim());
     }
     let (config, warnings) =
@@ -53,15 +54,16 @@ pub(super) fn load(args: &Broker) -> Result<BrokerConfig, CliError> {
 fn hint(error: &ConfigError) -> &'static str {
     match error {
         ConfigError::Listener(ListenerError::NothingToAdvertise(_)) => {
-            "on the command line: `--listener :PORT` for this machine's own name, \
-             or `--override advertised.listeners=PLAINTEXT://HOST:PORT`"
+            "use `--listener :PORT` to advertise this machine's host name, or `--override \
+             advertised.listeners=PLAINTEXT://HOST:PORT`"
         }
-        _ => "docs/settings.md lists every setting",
+        _ => "see docs/settings.md for all configs",
     }
 }
 
-/// Formats directories that nobody formatted.
+/// Formats the log directories if they are new.
 pub(super) fn format_if_new(config: &BrokerConfig) -> Result<(), CliError> {
-    format::format_if_new(config)
-        .map_err(|e| CliError::failed(e.to_string()).with_hint("`logbus storage info` shows what the directories hold"))
+    format::format_if_new(config).map_err(|e| {
+        CliError::failed(e.to_string()).with_hint("run `logbus storage info` to inspect the log directories")
+    })
 }

@@ -73,7 +73,7 @@ pub fn record_json(
                 let value = |text: Option<String>| match (text, decoder) {
                     (None, _) => Value::Null,
                     (Some(text), Decoder::Plain { .. }) => Value::String(text),
-                    // The cluster's own records are JSON already.
+                    // Records of internal topics are already decoded to JSON.
                     (Some(text), _) => serde_json::from_str(&text).unwrap_or(Value::String(text)),
                 };
                 fields.insert("key".to_owned(), value(decoded.key));
@@ -84,7 +84,7 @@ pub fn record_json(
     Ok(json)
 }
 
-/// The name of the directory that a file is in: its partition's.
+/// Returns the name of a file's parent directory, which is the name of its partition.
 pub fn partition_of(path: &Path) -> String {
     let absolute = std::path::absolute(path).unwrap_or_else(|_| path.to_path_buf());
     absolute.parent().and_then(Path::file_name).map(|name| name.to_string_lossy().into_owned()).unwrap_or_default()

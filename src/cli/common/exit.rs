@@ -2,26 +2,26 @@
 
 use std::process::ExitCode;
 
-/// How a command ended; scripts rely on the numbers.
+/// Exit code of a command. Scripts rely on these numbers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[repr(u8)]
 pub enum Exit {
-    /// Done.
+    /// The command succeeded.
     Done = 0,
-    /// Refused or failed.
+    /// The command failed, or the cluster rejected it.
     Failed = 1,
-    /// The command line makes no sense.
+    /// The command line is invalid.
     Usage = 2,
-    /// The cluster was not reached, or did not answer in time.
+    /// The cluster is unreachable, or a request timed out.
     Unreachable = 3,
-    /// Some of it was done.
+    /// The command succeeded only in part.
     Partly = 4,
-    /// The condition asked about does not hold.
+    /// The condition that the command checks is not met.
     ConditionFails = 5,
 }
 
 impl Exit {
-    /// How a command ended of which so many of all parts were refused.
+    /// Returns the exit code for a command in which `failed` of `total` operations failed.
     pub const fn after(refused: usize, all: usize) -> Exit {
         match refused {
             0 => Exit::Done,
@@ -30,7 +30,7 @@ impl Exit {
         }
     }
 
-    /// This one where something is wrong already, else the other.
+    /// Returns `self` if it is a failure, and `other` otherwise.
     #[must_use]
     pub const fn or(self, other: Exit) -> Exit {
         if matches!(self, Exit::Done) { other } else { self }

@@ -1,5 +1,5 @@
-//! Lines from stdin or a file, read on a thread of their own: an async command must not block on a terminal. A line ends at
-//! `\n`, `\r\n` or `\r`, as for Kafka's tools.
+//! Reads lines from stdin or a file on a separate thread, because an async command must not block on a terminal. A line
+//! ends at `\n`, `\r\n` or `\r`, as in Kafka's tools.
 
 use std::io::{self, BufRead, BufReader, IsTerminal as _, Read};
 use std::path::Path;
@@ -9,11 +9,11 @@ use tokio::sync::mpsc;
 use logbus_client::text_file::not_text;
 use logbus_model::text::{ByteOrder, Letters, NotText, UTF8_MARK};
 
-/// Bytes read at once.
+/// Number of bytes per read.
 const CHUNK: usize = 256 << 10;
-/// Chunks that wait to be used.
+/// Maximum number of chunks that are read ahead.
 const AHEAD: usize = 4;
-/// Bytes of a line that a terminal passes on; it drops the rest (`N_TTY_BUF_SIZE`, of which the end of the line has one).
+/// Maximum line length that a terminal delivers; it drops the rest (`N_TTY_BUF_SIZE`, minus one byte for the newline).
 const TERMINAL_LINE: usize = 4095;
 
 /// Maximum line length of text input. Records may exceed `max.request.size` by this much and still get an error with
@@ -38,12 +38,12 @@ impl LineTooLong {
     }
 }
 
-/// A piece of the input that ends at the end of a line, but for the last.
+/// A chunk of input. Every chunk except the last ends with a complete line.
 pub type Chunk = io::Result<Vec<u8>>;
 
-/// Starts reading records; the channel ends with the input.
+/// Starts reading records. The channel closes at the end of the input.
 ///
-/// A line that is far longer than `max_request_size` yields [`LineTooLong`], and reading goes on with the next line.
+/// A line that is far longer than `max_request_size` yields [`LineTooLong`], and reading continues with the next line.
 pub fn read(path: Option<&Path>, max_request_size: usize) -> io::Result<mpsc::Receiver<Chunk>> {
     let source: Box<dyn Read + Send> = match path {
         Some(path) => Box::new(std::fs::File::open(path)?),
@@ -55,12 +55,12 @@ pub fn read(path: Option<&Path>, max_request_size: usize) -> io::Result<mpsc::Re
     Ok(receiver)
 }
 
-/// Stdin as text, for who reads commands or a word from it.
+/// Returns stdin as text, for reading commands or a single value.
 pub fn stdin() -> impl BufRead {
     text(io::stdin())
 }
 
-/// Any other source as text. Reading fails on a line of more than [`MAX_LINE`] bytes.
+/// Returns `source` as text. Reading fails on a line of more than [`MAX_LINE`] bytes.
 pub fn text(source: impl Read) -> impl BufRead {
     BufReader::new(LineLimit { source: Decoded::new(source), line_len: 0 })
 }
@@ -81,17 +81,17 @@ impl<R: Read> Read for LineLimit<R> {
     }
 }
 
-/// Whether a line that was typed or pasted lacks its end, which the terminal keeps to itself.
+/// Returns whether the terminal may have truncated a typed or pasted line.
 pub fn is_cut(line: &[u8], from: Option<&Path>) -> bool {
     line.len() == TERMINAL_LINE && from.is_none() && io::stdin().is_terminal()
 }
 
-/// What to say of such a line.
-pub const CUT: &str = "a terminal passes on 4,095 bytes of a line and drops the rest";
+/// Explanation shown for a line that the terminal truncated.
+pub const CUT: &str = "the terminal truncates lines to 4,095 bytes";
 
 fn pump(mut source: impl Read, max_line: usize, mut give: impl FnMut(Chunk) -> bool) {
     let mut rest: Vec<u8> = Vec::new();
-    // A `\r` was given that may have been the first half of an end.
+    // Whether the previous chunk ended with a CR that may be the first half of a CRLF.
     let mut halved = false;
     let mut skipping = false;
     loop {
@@ -124,7 +124,7 @@ fn pump(mut source: impl Read, max_line: usize, mut give: impl FnMut(Chunk) -> b
                 if std::mem::take(&mut halved) && rest.first() == Some(&b'\n') {
                     rest.remove(0);
                 }
-                // What was read before has no end of a line.
+                // The bytes from earlier reads contain no line ending.
                 if let Some(end) = memchr::memrchr2(b'\n', b'\r', &rest[filled.min(rest.len())..]) {
                     let tail = rest.split_off(filled + end + 1);
                     halved = tail.is_empty() && rest.ends_with(b"\r");
@@ -142,7 +142,7 @@ fn pump(mut source: impl Read, max_line: usize, mut give: impl FnMut(Chunk) -> b
     }
 }
 
-/// The lines of a chunk without their ends.
+/// Splits a chunk into lines, without their line endings.
 pub fn lines(chunk: &[u8]) -> impl Iterator<Item = &[u8]> {
     let mut rest = chunk;
     std::iter::from_fn(move || {
@@ -157,21 +157,21 @@ pub fn lines(chunk: &[u8]) -> impl Iterator<Item = &[u8]> {
     })
 }
 
-/// A stream without the mark that an editor put in front, and in UTF-8 if it says that it is UTF-16. All else passes as it
-/// is: records need not be text.
+/// A reader that strips the byte order mark and converts UTF-16 to UTF-8. Other input passes through unchanged, because
+/// records may be binary.
 struct Decoded<R> {
     source: R,
-    /// Bytes to hand out before more are read.
+    /// Decoded bytes to return before reading more.
     ready: Vec<u8>,
     given: usize,
     wide: Option<Wide>,
     is_begun: bool,
 }
 
-/// What is under way of UTF-16.
+/// State of UTF-16 decoding.
 struct Wide {
     order: ByteOrder,
-    /// Half a letter: a byte, or the first of two numbers.
+    /// An incomplete character: an odd byte, or the first half of a surrogate pair.
     bytes: Vec<u8>,
 }
 
@@ -180,7 +180,7 @@ impl<R: Read> Decoded<R> {
         Decoded { source, ready: Vec::new(), given: 0, wide: None, is_begun: false }
     }
 
-    /// Reads as much as tells the letters.
+    /// Reads enough input to detect the encoding.
     fn begin(&mut self, room: usize) -> io::Result<()> {
         let mut head = std::mem::take(&mut self.ready);
         while !is_telling(&head) {
@@ -212,8 +212,8 @@ impl<R: Read> Decoded<R> {
     }
 }
 
-/// Whether more bytes would say no more of the letters: a mark has four at most, and without one, zero bytes are judged by
-/// the first whole line.
+/// Returns whether `head` is long enough to detect the encoding. A byte order mark has at most four bytes. Without one,
+/// the zero bytes in the first complete line decide.
 fn is_telling(head: &[u8]) -> bool {
     let end = head.iter().position(|&byte| byte == b'\n');
     if head.contains(&0) {
@@ -224,7 +224,7 @@ fn is_telling(head: &[u8]) -> bool {
 }
 
 impl Wide {
-    /// The whole letters that there are now, as UTF-8.
+    /// Appends `more` and returns all complete characters as UTF-8.
     fn letters(&mut self, more: &[u8]) -> io::Result<Vec<u8>> {
         self.bytes.extend_from_slice(more);
         let mut whole = self.bytes.len() / 2 * 2;
@@ -279,7 +279,7 @@ mod tests {
         }
     }
 
-    /// The lines that come of an input, however it is cut.
+    /// Returns the lines of `input`, and asserts that they do not depend on the read size.
     fn read(input: &[u8]) -> Vec<Vec<u8>> {
         let cut = |step: usize| {
             let mut seen: Vec<Vec<u8>> = Vec::new();
@@ -297,24 +297,24 @@ mod tests {
     }
 
     #[test]
-    fn lines_end_in_all_three_ways_and_come_whole_however_the_input_is_cut() {
+    fn splits_on_lf_crlf_and_cr_for_any_read_size() {
         assert_eq!(read(b"one\r\n\ntwo\rthree\r\r\nlast"), [&b"one"[..], b"", b"two", b"three", b"", b"last"]);
         assert_eq!(read(b"\n"), [b""]);
         assert!(read(b"").is_empty());
     }
 
     #[test]
-    fn a_mark_is_no_part_of_the_first_line_and_utf_16_becomes_utf_8() {
+    fn strips_the_bom_and_converts_utf_16_to_utf_8() {
         assert_eq!(read("\u{feff}a,b\n".as_bytes()), [b"a,b"]);
         for unit in [u16::to_le_bytes, u16::to_be_bytes] {
             let wide: Vec<u8> = "\u{feff}é😀,b\r\nc\n".encode_utf16().flat_map(unit).collect();
             assert_eq!(read(&wide), ["é😀,b".as_bytes(), b"c"]);
-            assert_eq!(read(&b"a\0\n\0b\0\n\0"[..]), [b"a", b"b"], "without a mark");
+            assert_eq!(read(&b"a\0\n\0b\0\n\0"[..]), [b"a", b"b"], "without a byte order mark");
         }
     }
 
     #[test]
-    fn records_that_are_no_text_stay_as_they_are() {
+    fn passes_binary_records_through() {
         assert_eq!(read(b"\xff\x00\x01a\nb\0c\n"), [&b"\xff\x00\x01a"[..], b"b\0c"]);
         assert_eq!(read(b"M\xfcller"), [b"M\xfcller"]);
     }
@@ -336,7 +336,7 @@ mod tests {
     }
 
     #[test]
-    fn an_endless_line_is_refused() {
+    fn rejects_an_endless_line() {
         let mut refused = false;
         pump(io::repeat(b'x'), 1 << 20, |chunk| {
             refused = chunk.is_err_and(|error| LineTooLong::is(&error));
@@ -347,7 +347,7 @@ mod tests {
     }
 
     #[test]
-    fn half_a_letter_at_the_end_is_an_error() {
+    fn rejects_an_incomplete_character_at_the_end() {
         let mut seen = Vec::new();
         pump(Decoded::new(&b"\xff\xfea\0\n\0b"[..]), MAX_LINE, |chunk| {
             seen.push(chunk.is_ok());

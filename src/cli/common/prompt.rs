@@ -1,4 +1,4 @@
-//! Asking for commands, one a line: at a terminal with the keys of a line editor, among them Tab for names.
+//! Interactive prompt for the metadata shell. On a terminal it offers line editing and tab completion.
 
 use std::io::{self, BufRead as _, IsTerminal as _, Result, Write};
 
@@ -13,7 +13,7 @@ use rustyline::{CompletionType, Config, Context, Editor, Helper};
 use super::lines;
 use logbus_offline::metadata_tree::{Reply, Shell};
 
-/// Prompts for lines and answers each, up to `exit` or the end of the input.
+/// Reads and runs commands until `exit` or the end of the input.
 pub fn converse(shell: &mut Shell, prompt: &str, out: &mut dyn Write) -> Result<()> {
     if io::stdin().is_terminal() && io::stdout().is_terminal() {
         return at_terminal(shell, prompt, out);
@@ -29,7 +29,7 @@ pub fn converse(shell: &mut Shell, prompt: &str, out: &mut dyn Write) -> Result<
     }
 }
 
-/// Answers a line; whether another one may follow.
+/// Runs one line and prints its output. Returns whether the shell should continue.
 fn answer(shell: &mut Shell, line: &str, out: &mut dyn Write) -> Result<bool> {
     match shell.line(line) {
         Reply::Text(text) => out.write_all(text.as_bytes()).map(|()| true),
@@ -42,12 +42,12 @@ fn at_terminal(shell: &mut Shell, prompt: &str, out: &mut dyn Write) -> Result<(
     let mut editor = Editor::<Names<'_>, DefaultHistory>::with_config(config).map_err(io::Error::other)?;
     editor.set_helper(Some(Names(shell)));
     loop {
-        // The editor writes past this stream.
+        // The editor writes directly to the terminal, bypassing this stream.
         out.flush()?;
         let line = match editor.readline(prompt) {
             Ok(line) => line,
             Err(ReadlineError::Eof) => return Ok(()),
-            // Ctrl-C gives up the line, not the shell.
+            // Ctrl-C discards the line but does not exit the shell.
             Err(ReadlineError::Interrupted) => continue,
             Err(error) => return Err(io::Error::other(error)),
         };
@@ -58,7 +58,7 @@ fn at_terminal(shell: &mut Shell, prompt: &str, out: &mut dyn Write) -> Result<(
     }
 }
 
-/// What Tab knows.
+/// Tab completion for the shell.
 struct Names<'a>(&'a mut Shell);
 
 impl Completer for Names<'_> {

@@ -5,7 +5,8 @@ use serde_json::{Map, Value, json};
 use logbus_ops::times::rfc3339;
 use logbus_wire::batch::Record;
 
-/// Text stays text; bytes that are not UTF-8 are shown in hexadecimal, and say so.
+/// Returns the JSON form of a record. A key or value that is not UTF-8 is hex-encoded, in a field whose name ends in
+/// `_hex`.
 pub fn document(topic: &str, partition: i32, record: &Record<'_>) -> Value {
     let mut object = Map::new();
     object.insert("topic".into(), json!(topic));

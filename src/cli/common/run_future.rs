@@ -1,29 +1,29 @@
-//! How commands run what they await.
+//! Runs a command's async code to completion.
 
 use std::future::Future;
 use std::io;
 use std::pin::Pin;
 
-/// Runs a future on a runtime of this thread alone: a command that lives for milliseconds needs no pool.
+/// Runs a future on a single-threaded runtime. A command that lives for milliseconds does not need a thread pool.
 ///
 /// # Errors
-/// When the system gives no runtime.
+/// Fails if the runtime cannot be created.
 pub fn run_future<T>(future: impl Future<Output = T>) -> io::Result<T> {
     run_boxed(Box::pin(future))
 }
 
-/// There once for each kind of result, and not for every command.
+/// Runs a boxed future, so that this code is instantiated once per result type instead of once per command.
 fn run_boxed<T>(future: Pin<Box<dyn Future<Output = T> + '_>>) -> io::Result<T> {
     let mut output = None;
     drive(Box::pin(async { output = Some(future.await) }))?;
-    output.ok_or_else(|| io::Error::other("the work was not brought to its end"))
+    output.ok_or_else(|| io::Error::other("the operation did not complete"))
 }
 
-/// Not generic: the runtime's own code is there once.
+/// Runs a type-erased future, so that the runtime's code is instantiated only once.
 fn drive(work: Pin<Box<dyn Future<Output = ()> + '_>>) -> io::Result<()> {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
     runtime.block_on(work);
-    // A thread that still reads stdin is not waited for.
+    // Do not wait for a thread that is still reading stdin.
     runtime.shutdown_background();
     Ok(())
 }

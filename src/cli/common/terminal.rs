@@ -1,5 +1,5 @@
-//! Terminals: what may be written to one. Names, keys and messages of others come by here before a person sees them; a pipe
-//! gets the bytes.
+//! Terminal output. Control characters in untrusted names, keys and messages are escaped before they reach a terminal.
+//! A pipe receives the raw bytes.
 
 use std::borrow::Cow;
 use std::io::{self, IsTerminal as _, Write};
@@ -10,63 +10,63 @@ use logbus_model::{visible, visible_line};
 static OUT: LazyLock<bool> = LazyLock::new(|| io::stdout().is_terminal());
 static ERR: LazyLock<bool> = LazyLock::new(|| io::stderr().is_terminal());
 
-/// Text for stdout.
+/// Escapes control characters if stdout is a terminal.
 pub fn for_out(text: &str) -> Cow<'_, str> {
     if *OUT { visible(text) } else { Cow::Borrowed(text) }
 }
 
-/// A cell of a table on stdout.
+/// Escapes a table cell, including its line breaks, if stdout is a terminal.
 pub fn cell(text: &str) -> Cow<'_, str> {
     if *OUT { visible_line(text) } else { Cow::Borrowed(text) }
 }
 
-/// Text for stderr.
+/// Escapes control characters if stderr is a terminal.
 pub fn for_err(text: &str) -> Cow<'_, str> {
     if *ERR { visible(text) } else { Cow::Borrowed(text) }
 }
 
-/// Prints to stderr. Unlike `eprint!`, it does not panic if the reader has gone, which would change the exit code.
+/// Prints to stderr. Unlike `eprint!`, it does not panic on a closed pipe, which would change the exit code.
 pub fn print_err(text: &str) {
     let _ = io::stderr().write_all(for_err(text).as_bytes());
 }
 
-/// One line for stderr, which cannot begin another.
+/// Escapes control characters, including line breaks, if stderr is a terminal.
 pub fn line_for_err(text: &str) -> Cow<'_, str> {
     if *ERR { visible_line(text) } else { Cow::Borrowed(text) }
 }
 
-/// Whether a picture can be drawn over the last one on stdout; `TERM=dumb` says that the terminal only takes lines.
+/// Returns whether stdout is a terminal that supports redrawing the screen, which `TERM=dumb` does not.
 pub fn can_draw() -> bool {
     *OUT && !is_dumb()
 }
 
-/// Whether a line on stderr can be drawn anew, as progress is.
+/// Returns whether stderr is a terminal that can show a progress bar.
 pub fn takes_bars() -> bool {
     *ERR && !is_dumb()
 }
 
-/// Whether the terminal knows no orders.
+/// Returns whether the terminal lacks support for escape sequences.
 pub fn is_dumb() -> bool {
     std::env::var_os("TERM").is_some_and(|term| term == "dumb")
 }
 
-/// A stream to a terminal through which text of others goes; to anything else, the stream as it is.
+/// A writer that escapes control characters for a terminal, and passes bytes through unchanged otherwise.
 pub struct Shown<W> {
     to: W,
     is_terminal: bool,
-    /// The colours of our own log pass.
+    /// Whether ESC passes through, for the colours of our own log.
     keeps_escapes: bool,
-    /// The beginning of a letter that is not whole yet.
+    /// The first bytes of an incomplete UTF-8 character.
     rest: Vec<u8>,
 }
 
 impl<W: Write> Shown<W> {
-    /// For records and other answers.
+    /// Creates a writer for records and other command output.
     pub fn new(to: W, is_terminal: bool) -> Shown<W> {
         Shown { to, is_terminal, keeps_escapes: false, rest: Vec::new() }
     }
 
-    /// For a log that escapes what begins with ESC itself, and colours its lines with it.
+    /// Creates a writer for the log, which uses ESC for colours and already escapes it in messages.
     pub fn log(to: W, is_terminal: bool) -> Shown<W> {
         Shown { keeps_escapes: true, ..Shown::new(to, is_terminal) }
     }
@@ -75,7 +75,7 @@ impl<W: Write> Shown<W> {
         if !self.keeps_escapes {
             return self.to.write_all(visible(text).as_bytes());
         }
-        // An event is written at once, and is one line.
+        // Each event arrives in a single write and must stay on one line.
         let event = text.strip_suffix('\n');
         let parts: Vec<Cow<'_, str>> = event.unwrap_or(text).split('\x1b').map(visible_line).collect();
         self.to.write_all(parts.join("\x1b").as_bytes())?;
@@ -94,7 +94,8 @@ impl<W: Write> Write for Shown<W> {
             self.pass(chunk.valid())?;
             from += chunk.valid().len();
             let broken = chunk.invalid();
-            // Bytes at the end may be the first of a letter; others are none, and terminals show them as such.
+            // Trailing bytes may start a character that the next write completes. Other invalid bytes become U+FFFD, as
+            // a terminal would show them.
             if from + broken.len() == all.len()
                 && broken.first().is_some_and(|first| *first >= 0xc2)
                 && broken.len() < 4
@@ -125,19 +126,19 @@ mod tests {
     }
 
     #[test]
-    fn a_terminal_is_shown_what_would_steer_it_and_a_pipe_gets_the_bytes() {
+    fn escapes_control_characters_only_for_a_terminal() {
         assert_eq!(written(&[b"a\x1b[31m\tb\n"], true), "a\\x1b[31m\tb\n");
         assert_eq!(written(&[b"a\x1b[31m\tb\n"], false), "a\x1b[31m\tb\n");
     }
 
     #[test]
-    fn letters_may_come_in_pieces() {
+    fn handles_characters_split_across_writes() {
         assert_eq!(written(&[b"\xc3", b"\xa9\xc2", b"\x9b1m"], true), "é\\x9b1m");
         assert_eq!(written(&[b"\xff\x1b"], true), "\u{fffd}\\x1b");
     }
 
     #[test]
-    fn a_log_keeps_its_colours_alone() {
+    fn log_keeps_colours_and_escapes_other_control_characters() {
         let mut out = Vec::new();
         Shown::log(&mut out, true).write_all(b"\x1b[32mINFO\x1b[0m client \x07\rgone\nERROR\n").unwrap();
         assert_eq!(out, b"\x1b[32mINFO\x1b[0m client \\x07\\rgone\\nERROR\n");

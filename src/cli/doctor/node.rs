@@ -1,4 +1,4 @@
-//! `logbus doctor --node`: the ways of a node to the others, as its settings file makes them.
+//! `logbus doctor --node`: derives a node's connections to other nodes from its config file.
 
 use std::path::Path;
 
@@ -11,7 +11,7 @@ use logbus_model::address;
 use logbus_ops::cluster::Side;
 use logbus_ops::doctor::node::Way;
 
-/// Reads the settings of a node, as `logbus broker --config` does.
+/// Reads a node's configuration, as `logbus broker --config` does.
 pub(super) fn read(path: &Path) -> Result<BrokerConfig, CliError> {
     let bytes = std::fs::read(path).map_err(|e| CliError::file("read", path, &e))?;
     let properties =
@@ -19,18 +19,18 @@ pub(super) fn read(path: &Path) -> Result<BrokerConfig, CliError> {
     let (config, _) = BrokerConfig::from_properties(&properties).map_err(|e| {
         CliError::failed(format!("{}: {e}", path.display()))
             .with_exit(Exit::ConditionFails)
-            .with_hint("docs/settings.md lists every setting")
+            .with_hint("see docs/settings.md for all configs")
     })?;
     Ok(config)
 }
 
-/// The ways that the node takes: to the controllers, and to other brokers where it is one.
+/// Returns the node's links to the controllers and, if it is a broker, to other brokers.
 ///
 /// # Errors
-/// What it cannot be secured with, and addresses that are none.
+/// Fails if the security configuration or an address is invalid.
 pub(super) fn ways(node: &BrokerConfig, client: &ClientConfig) -> Result<Vec<Way>, CliError> {
     let mut toward: Vec<Toward> = Toward::all(node).collect();
-    // Without controllers a node does not join, and what else is wrong with it comes after that.
+    // Check the controllers first: a node cannot join without them, so other problems are secondary.
     toward.reverse();
     let mut ways = Vec::new();
     for toward in toward {
@@ -42,7 +42,7 @@ pub(super) fn ways(node: &BrokerConfig, client: &ClientConfig) -> Result<Vec<Way
                 own.map(|own| address(&own.host, i32::from(own.port))).collect()
             }
         };
-        // A lone node has no other controllers.
+        // A single-node cluster has no other controllers.
         if !addresses.is_empty() {
             ways.push(way(toward, addresses, node, client)?);
         }
@@ -61,16 +61,18 @@ fn way(toward: Toward, addresses: Vec<String>, node: &BrokerConfig, client: &Cli
         Ok(security) => (security, None),
         Err(error) if lacks_login(&properties) => (Security::default(), Some(error.to_string())),
         Err(error) => {
-            let failed = CliError::failed(format!("listener {listener}, as {toward} are to be reached by it: {error}"));
+            let failed = CliError::failed(format!(
+                "invalid configuration of listener {listener}, which is used to connect to {toward}: {error}"
+            ));
             return Err(failed
                 .with_exit(Exit::ConditionFails)
-                .with_hint("correct the setting in the file of the node"));
+                .with_hint("correct the setting in the node's config file"));
         }
     };
     Ok(Way { side, listener, config: ClientConfig { bootstrap: addresses, security, ..client.clone() }, without_login })
 }
 
-/// Whether all but the login is well.
+/// Returns whether the security configuration is valid except for SASL.
 fn lacks_login(properties: &Properties) -> bool {
     let protocol = match properties.get("security.protocol") {
         Some("SASL_SSL") => "SSL",
@@ -82,7 +84,7 @@ fn lacks_login(properties: &Properties) -> bool {
     Security::from_properties(&properties).is_ok()
 }
 
-/// Where controllers are, by either setting.
+/// Returns the controller addresses from `controller.quorum.bootstrap.servers` or `controller.quorum.voters`.
 fn controllers(node: &BrokerConfig) -> Result<Vec<String>, CliError> {
     let servers = node.raw("controller.quorum.bootstrap.servers").filter(|list| !list.trim().is_empty());
     let voters = || {
@@ -94,9 +96,9 @@ fn controllers(node: &BrokerConfig) -> Result<Vec<String>, CliError> {
         return Ok(Vec::new());
     }
     parse_bootstrap(&list).map_err(|_| {
-        CliError::failed("the node has no address of a controller")
+        CliError::failed("the node's configuration has no valid controller address")
             .with_exit(Exit::ConditionFails)
-            .with_hint("set controller.quorum.bootstrap.servers=HOST:PORT,… in its file")
+            .with_hint("set controller.quorum.bootstrap.servers=HOST:PORT,… in the node's config file")
     })
 }
 
@@ -110,7 +112,7 @@ mod tests {
     }
 
     #[test]
-    fn a_node_goes_to_its_controllers_first_then_to_brokers_by_its_own_listener() {
+    fn links_to_controllers_first_then_to_brokers_on_the_inter_broker_listener() {
         let node = config(
             "listeners=IN://b:9,OUT://b:8\ninter.broker.listener.name=IN\ncontroller.quorum.voters=1@a:7,3@c:7\n\
              listener.security.protocol.map=IN:SASL_PLAINTEXT,OUT:PLAINTEXT,CTL:PLAINTEXT\n",

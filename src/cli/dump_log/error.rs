@@ -1,4 +1,4 @@
-//! Why a file cannot be shown, and how that is told.
+//! Errors of `dump-log`, and how they are printed.
 
 use std::io::{self, Write};
 use std::path::Path;
@@ -6,7 +6,7 @@ use std::path::Path;
 use crate::error::{CliError, Exit};
 use logbus_offline::dump::DumpError;
 
-/// Tells in a line and a hint why a path could not be shown.
+/// Prints an error and a hint for a path that could not be dumped.
 pub(super) fn tell(path: &Path, trouble: ShowError, err: &mut dyn Write) -> Exit {
     let text = match trouble {
         ShowError::Dump(error) => error.to_string(),
@@ -15,28 +15,28 @@ pub(super) fn tell(path: &Path, trouble: ShowError, err: &mut dyn Write) -> Exit
         ShowError::Cli(error) => error.to_string(),
     };
     let hint = if path.exists() {
-        "it reads the files of a partition, or its directory, as in logbus-data/clicks-0"
+        "expected a partition directory, such as logbus-data/clicks-0, or a file in one"
     } else {
-        "is the path right? `logbus storage info` shows what data directories hold"
+        "check the path; `logbus storage info` shows what a log directory contains"
     };
     let _ = writeln!(err, "error: {text}\nhint: {hint}");
     Exit::Failed
 }
 
-/// A Java exception's message without what Java puts before it.
+/// Strips the thread and class name from a Java exception message.
 pub(super) fn plain_words(text: &str) -> String {
     let Some(rest) = text.strip_prefix("Exception in thread \"main\" ") else { return text.to_owned() };
     match rest.split_once(": ") {
-        Some((class, _)) if class.ends_with("NoSuchFileException") => "there is no such file".to_owned(),
+        Some((class, _)) if class.ends_with("NoSuchFileException") => "no such file".to_owned(),
         Some((class, message)) if class.ends_with("NumberFormatException") => {
-            format!("the name does not begin with the segment's base offset ({message})")
+            format!("the file name does not start with the segment's base offset ({message})")
         }
         Some((_, message)) => message.to_owned(),
-        None => "no batch where the index points".to_owned(),
+        None => "an index entry does not point to a batch".to_owned(),
     }
 }
 
-/// Why a path could not be shown.
+/// Reason why a path could not be dumped.
 #[derive(Debug)]
 pub(super) enum ShowError {
     Dump(DumpError),

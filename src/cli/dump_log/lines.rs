@@ -1,4 +1,4 @@
-//! The entries of files as lines for programs: JSON, YAML documents, CSV, or offsets alone.
+//! Machine-readable output for file entries: JSON lines, YAML documents, CSV, or offsets only.
 
 use std::io::Write;
 use std::path::Path;
@@ -17,11 +17,11 @@ use logbus_offline::dump::{
     control_record, read_producer_snapshot, read_transaction_index,
 };
 
-/// What is told of a log.
+/// Options for dumping a log segment.
 pub(super) struct Wanted<'a> {
-    /// Records, not batches alone.
+    /// Whether to print records as well as batches.
     pub(super) deep: bool,
-    /// Keys and values, read so.
+    /// Decoder for keys and values, if they are printed.
     pub(super) decoder: Option<Decoder>,
     pub(super) filter: &'a Filter,
     pub(super) output: &'a Output,
@@ -30,7 +30,7 @@ pub(super) struct Wanted<'a> {
 const COLUMNS: [&str; 10] =
     ["PARTITION", "OFFSET", "TIMESTAMP", "PRODUCER", "EPOCH", "SEQUENCE", "CONTROL", "HEADERS", "KEY", "VALUE"];
 
-/// The line of names that comes before the rows of all files.
+/// Returns the CSV header, which is printed once for all files.
 pub(super) fn header(output: &Output) -> Result<String, ShowError> {
     if output.format != Format::Csv {
         return Ok(String::new());
@@ -46,7 +46,7 @@ fn put(output: &Output, value: &Value, out: &mut dyn Write) -> Result<(), ShowEr
     Ok(())
 }
 
-/// Writes the batches of a log, and their records where they are wanted.
+/// Writes the batches of a log segment, and their records if requested.
 pub(super) fn log(
     path: &Path,
     wanted: &Wanted<'_>,
@@ -65,7 +65,7 @@ pub(super) fn log(
         if !filter.may_hold(&batch) {
             continue;
         }
-        // Where records decide, the batch is told with the first that is taken.
+        // With a record filter, a batch is printed only before its first matching record.
         let mut told = !for_batches;
         if for_batches && !filter.asks_records() {
             put(output, &batch_json(&partition, &batch, position), out)?;
@@ -135,13 +135,13 @@ fn cells(partition: &str, batch: &Batch<'_>, record: &RecordView<'_>, json: &Val
     ]
 }
 
-/// Writes the entries of an index or a producer snapshot; `false` if the file is neither.
+/// Writes the entries of an index or a producer snapshot. Returns `false` if the file is neither.
 pub(super) fn entries(path: &Path, output: &Output, out: &mut dyn Write) -> Result<bool, ShowError> {
     let partition = partition_of(path);
     let name = path.file_name().and_then(|name| name.to_str()).unwrap_or_default();
     let (stem, extension) = name.split_once('.').unwrap_or((name, ""));
     let base = || {
-        let wrong = |e| ShowError::Said(format!("the name does not begin with the segment's base offset ({e})"));
+        let wrong = |e| ShowError::Said(format!("the file name does not start with the segment's base offset ({e})"));
         stem.parse::<i64>().map_err(wrong)
     };
     let lines: Vec<Value> = match extension {

@@ -1,4 +1,4 @@
-//! Files are dumped side by side: what each has to say is put together in pieces, which are told in the files' order.
+//! Buffers each file's output in chunks, so that files can be dumped in parallel and printed in order.
 
 use std::cell::RefCell;
 use std::io::{self, Write};
@@ -6,27 +6,27 @@ use std::io::{self, Write};
 use super::ShowError;
 use logbus_offline::dump::Put;
 
-/// Bytes after which a piece is handed on.
+/// Buffer size at which a chunk is sent.
 const PIECE: usize = 64 << 10;
 
-/// A part of what a file has to say.
+/// A chunk of one file's output.
 pub(super) enum Piece {
-    /// For stdout.
+    /// Bytes for stdout.
     Answer(Vec<u8>),
-    /// For stderr.
+    /// Bytes for stderr.
     Talk(Vec<u8>),
-    /// Why there is no more.
+    /// The error that ended the dump.
     ShowError(ShowError),
 }
 
-/// The two streams of one file.
+/// Buffered stdout and stderr of one file.
 pub(super) struct Pieces<'p> {
     put: RefCell<Put<'p, Piece>>,
     answer: RefCell<Vec<u8>>,
     talk: RefCell<Vec<u8>>,
 }
 
-/// One of them.
+/// A writer for either of the two streams.
 pub(super) struct Stream<'a, 'p> {
     pieces: &'a Pieces<'p>,
     is_talk: bool,
@@ -45,7 +45,8 @@ impl<'p> Pieces<'p> {
         Stream { pieces: self, is_talk: true }
     }
 
-    /// Hands on what is left, and how it ended. Nothing is told of an end that the reader of the answer has made.
+    /// Sends the remaining output, followed by the error, if any. The error is dropped if the receiver has stopped
+    /// reading.
     pub(super) fn end(self, result: Result<(), ShowError>) {
         if self.hand_on().is_ok()
             && let Err(trouble) = result

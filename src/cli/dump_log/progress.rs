@@ -1,4 +1,4 @@
-//! How far a long dump is: a bar on stderr while much is read, for a person alone.
+//! Progress bar for large dumps, shown only if stderr is a terminal.
 
 use std::io::{self, Write};
 
@@ -6,15 +6,15 @@ use indicatif::{ProgressBar, ProgressStyle};
 
 use logbus_cli_common::terminal::takes_bars;
 
-/// Bytes from which on a person wants to see that something happens.
+/// Minimum input size for which a progress bar is shown.
 const WORTH_A_BAR: u64 = 256 << 20;
 
-/// The bar of one command, over all the bytes that it reads.
+/// Progress over all the bytes that one command reads.
 pub(super) struct Progress {
     bar: Option<ProgressBar>,
 }
 
-/// How far one of its files is read.
+/// Progress within one file.
 pub(super) struct InFile<'a> {
     bar: Option<&'a ProgressBar>,
     size: u64,
@@ -22,38 +22,38 @@ pub(super) struct InFile<'a> {
 }
 
 impl Progress {
-    /// A bar over `total` bytes, if it is worth one and stderr is a terminal.
+    /// Creates a bar for `total` bytes, if the input is large enough and stderr is a terminal.
     pub(super) fn over(total: u64) -> Progress {
         let shown = total >= WORTH_A_BAR && takes_bars();
         Progress { bar: shown.then(|| bar(total)) }
     }
 
-    /// No bar.
+    /// Creates an instance without a bar.
     #[cfg(test)]
     pub(super) const fn none() -> Progress {
         Progress { bar: None }
     }
 
-    /// A file of so many bytes is begun.
+    /// Starts tracking a file of `size` bytes.
     pub(super) const fn file(&self, size: u64) -> InFile<'_> {
         InFile { bar: self.bar.as_ref(), size, seen: 0 }
     }
 
-    /// Takes the bar away.
+    /// Removes the bar.
     pub(super) fn finish(&self) {
         if let Some(bar) = &self.bar {
             bar.finish_and_clear();
         }
     }
 
-    /// A stream that is shown on the same terminal as the bar.
+    /// Wraps a stream that shares the terminal with the bar.
     pub(super) fn beside<W: Write>(&self, inner: W, on_terminal: bool) -> Beside<W> {
         Beside { bar: self.bar.clone().filter(|_| on_terminal), inner, open: Vec::new() }
     }
 }
 
 impl InFile<'_> {
-    /// So many bytes of the file are read.
+    /// Records that the file has been read up to `position`.
     pub(super) fn at(&mut self, position: u64) {
         if let Some(bar) = self.bar
             && position > self.seen
@@ -75,7 +75,7 @@ fn bar(total: u64) -> ProgressBar {
     ProgressBar::new(total).with_style(style.unwrap_or_else(|_| ProgressStyle::default_bar()))
 }
 
-/// Lines above a bar: whole ones only, as the bar takes the line that the cursor is on.
+/// A writer that prints above the bar. It writes only complete lines, because the bar overwrites the cursor's line.
 pub(super) struct Beside<W: Write> {
     bar: Option<ProgressBar>,
     inner: W,
@@ -113,7 +113,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn lines_stay_whole_beside_a_bar_and_nothing_is_lost() {
+    fn writes_only_complete_lines_while_the_bar_is_shown() {
         let progress = Progress { bar: Some(ProgressBar::hidden()) };
         let mut written = Vec::new();
         let mut out = progress.beside(&mut written, true);
@@ -128,7 +128,7 @@ mod tests {
     }
 
     #[test]
-    fn the_bar_counts_over_all_files() {
+    fn counts_progress_across_files() {
         let bar = ProgressBar::hidden();
         bar.set_length(30);
         let progress = Progress { bar: Some(bar.clone()) };

@@ -1,4 +1,4 @@
-//! `--rebuild-indexes`: indexes held against their logs, and made anew.
+//! `--rebuild-indexes`: verifies indexes against their log segments and rebuilds them.
 
 use std::io::Write;
 use std::path::PathBuf;
@@ -9,10 +9,11 @@ use crate::output::Output;
 use crate::style::Style;
 use crate::table::Table;
 use logbus_cli_common::dump_json::partition_of;
+use logbus_model::plural;
 use logbus_offline::dump::{cores, in_order, segments};
 use logbus_offline::reindex::{Index, lock, reindex};
 
-/// Looks at the indexes of these partitions, and makes those anew that are not as they should be, unless `look_only`.
+/// Verifies the indexes of `partitions`, and rebuilds missing or incorrect ones unless `dry_run` is set.
 pub(super) fn run(
     partitions: &[PathBuf],
     interval: u32,
@@ -49,9 +50,13 @@ pub(super) fn run(
     let bad = rows.iter().filter(|row| row.state != "ok").count();
     if output.is_table() {
         match (bad, look_only) {
-            (0, _) => writeln!(err, "nothing is to be done: every index is as its log says")?,
-            (bad, true) => writeln!(err, "would make {bad} anew. Nothing was changed: leave out --dry-run to do it")?,
-            (bad, false) => writeln!(err, "made {bad} anew")?,
+            (0, _) => writeln!(err, "nothing to rebuild: all indexes match their log segments")?,
+            (bad, true) => writeln!(
+                err,
+                "would rebuild {}. Nothing was changed: leave out --dry-run to rebuild",
+                plural(bad, "index")
+            )?,
+            (bad, false) => writeln!(err, "rebuilt {}", plural(bad, "index"))?,
         }
     }
     match failed.is_empty() {

@@ -1,4 +1,4 @@
-//! Directories of segments as a table.
+//! Prints the segments of partition directories as a table.
 
 use std::io::Write;
 use std::path::PathBuf;
@@ -23,7 +23,7 @@ struct Row {
     summary: SegmentSummary,
 }
 
-/// Prints the segments of these partitions' directories, and on stderr what to look at when one is not sound.
+/// Prints the segments of `partitions`. If one is damaged, prints a command to inspect it on stderr.
 pub(super) fn table(
     partitions: &[PathBuf],
     output: &Output,

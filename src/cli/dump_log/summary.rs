@@ -1,4 +1,4 @@
-//! `--summary`: who wrote to partitions, and how their transactions ended.
+//! `--summary`: the producers that wrote to a partition, and the outcomes of their transactions.
 
 use std::io::Write;
 use std::path::PathBuf;
@@ -19,12 +19,12 @@ use logbus_offline::dump::{
     Activity, DumpError, Filter, ProducerActivity, TransactionActivity, TransactionEnd, cores, in_order,
 };
 
-/// What is summed up.
+/// Kind of summary.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub(super) enum Summary {
-    /// A row a producer id
+    /// One row per producer ID
     Producers,
-    /// A row a transaction, those without an end first
+    /// One row per transaction, open transactions first
     Transactions,
 }
 
@@ -35,7 +35,7 @@ struct In<T> {
     row: T,
 }
 
-/// Prints what the segments of each partition come to.
+/// Prints a summary of each partition's segments.
 pub(super) fn print(
     summary: Summary,
     partitions: &[Vec<PathBuf>],
@@ -88,7 +88,7 @@ pub(super) fn print(
     Ok(out.write_all(text.as_bytes())?)
 }
 
-/// The rows of all partitions, with what is open first.
+/// Returns the rows of all partitions, with open transactions first.
 fn rows<T>(
     read: Vec<(String, Activity)>,
     of: impl Fn(Activity) -> Vec<T>,
@@ -98,7 +98,7 @@ fn rows<T>(
     for (partition, activity) in read {
         rows.extend(of(activity).into_iter().map(|row| In { partition: partition.clone(), row }));
     }
-    // Stable, so that within a partition the order stays.
+    // The sort is stable, which keeps the order within a partition.
     rows.sort_rows_by_key(|row| order(&row.row));
     rows
 }

@@ -19,7 +19,7 @@ fn dumped(words: &[&str]) -> (Exit, String, String) {
 const TXN: &str = "../../tests/golden/dump-log/txn-0/00000000000000000000.log";
 
 #[test]
-fn files_print_as_kafkas_tool_prints_them() {
+fn prints_files_like_kafka_dump_log() {
     let (code, out, _) = dumped(&[TXN, "-p", "--from-offset", "2", "--to-offset", "3"]);
     assert_eq!(code, Exit::Done);
     let offsets: Vec<&str> =
@@ -29,7 +29,7 @@ fn files_print_as_kafkas_tool_prints_them() {
 }
 
 #[test]
-fn json_is_one_document_a_line() {
+fn prints_one_json_document_per_line() {
     let (code, out, _) = dumped(&[TXN, "-p", "-o", "json", "--to-offset", "5"]);
     assert_eq!(code, Exit::Done);
     let lines: Vec<serde_json::Value> = out.lines().map(|line| serde_json::from_str(line).unwrap()).collect();
@@ -39,7 +39,7 @@ fn json_is_one_document_a_line() {
 }
 
 #[test]
-fn a_directory_is_a_table_of_its_segments() {
+fn prints_a_directory_as_a_table_of_segments() {
     let (code, out, err) = dumped(&["../../tests/golden/dump-log/torn-0"]);
     assert_eq!(code, Exit::Done);
     let lines: Vec<&str> = out.lines().collect();
@@ -49,13 +49,13 @@ fn a_directory_is_a_table_of_its_segments() {
 }
 
 #[test]
-fn the_clusters_own_topics_are_decoded_by_their_directory() {
+fn decodes_internal_topics_by_directory_name() {
     let (_, out, _) = dumped(&["../../tests/golden/dump-log/__transaction_state-0", "-p"]);
     assert!(out.contains(r#"key: {"type":"0","data":{"transactionalId":"tx-1"}}"#));
 }
 
 #[test]
-fn what_cannot_be_read_is_one_line_a_hint_and_exit_code_1() {
+fn unreadable_path_prints_error_and_hint_and_exits_1() {
     let (code, _, err) = dumped(&["../../tests/golden/dump-log/nowhere.log"]);
     assert_eq!(code, Exit::Failed);
     let lines: Vec<&str> = err.lines().collect();
@@ -67,12 +67,12 @@ fn a_missing_path_fails_whatever_its_suffix_and_the_output_format() {
     for words in [&["nowhere"][..], &["nowhere.txt", "-p"], &["nowhere", "-o", "json"], &[TXN, "nowhere"]] {
         let (code, _, err) = dumped(words);
         assert_eq!(code, Exit::Failed, "{words:?}");
-        assert!(err.contains(": there is no such file or directory"), "{err}");
+        assert!(err.contains(": no such file or directory"), "{err}");
     }
 }
 
 #[test]
-fn filters_choose_records_and_the_batches_that_have_them() {
+fn filters_select_records_and_their_batches() {
     let (_, out, _) = dumped(&[TXN, "-p", "-o", "json", "--key", "k2"]);
     let lines: Vec<serde_json::Value> = out.lines().map(|line| serde_json::from_str(line).unwrap()).collect();
     assert_eq!(lines.iter().map(|l| l["kind"].as_str().unwrap()).collect::<Vec<_>>()[..2], ["batch", "record"]);
@@ -86,7 +86,7 @@ fn filters_choose_records_and_the_batches_that_have_them() {
 }
 
 #[test]
-fn several_files_are_told_in_their_order_and_rows_take_columns() {
+fn prints_files_in_order_with_selected_columns() {
     let lz4 = "../../tests/golden/dump-log/lz4-0/00000000000000000000.log";
     let gzip = "../../tests/golden/dump-log/gzip-0";
     let (code, out, _) = dumped(&[lz4, gzip, lz4, "-p", "-o", "csv", "--columns", "partition,offset,key"]);
@@ -99,7 +99,7 @@ fn several_files_are_told_in_their_order_and_rows_take_columns() {
 }
 
 #[test]
-fn directories_are_one_table_and_a_summary_tells_of_transactions() {
+fn merges_directories_into_one_table_and_summarizes_transactions() {
     let (_, out, _) = dumped(&["../../tests/golden/dump-log/lz4-0", "../../tests/golden/dump-log/gzip-0", "-o", "csv"]);
     let firsts: Vec<&str> = out.lines().map(|line| line.split(',').next().unwrap()).collect();
     assert_eq!(firsts, ["PARTITION", "lz4-0", "gzip-0"]);
@@ -111,7 +111,7 @@ fn directories_are_one_table_and_a_summary_tells_of_transactions() {
 }
 
 #[test]
-fn indexes_are_made_anew_unless_a_broker_has_the_directory() {
+fn rebuilds_indexes_unless_a_broker_has_locked_the_directory() {
     let data = tempfile::tempdir().unwrap();
     let partition = data.path().join("txn-0");
     std::fs::create_dir(&partition).unwrap();
@@ -126,12 +126,12 @@ fn indexes_are_made_anew_unless_a_broker_has_the_directory() {
     let (_, out, err) = dumped(&[&words[..], &["--dry-run"]].concat());
     assert!(out.contains("missing") && err.contains("Nothing was changed") && !times.exists(), "{out}{err}");
     let (_, out, err) = dumped(&words);
-    assert!(out.contains("rebuilt") && err.starts_with("made "), "{out}{err}");
+    assert!(out.contains("rebuilt") && err.starts_with("rebuilt "), "{out}{err}");
     assert_eq!(std::fs::read(&times).unwrap(), before);
     let lock = logbus_log::files::DirLock::try_acquire(data.path()).unwrap();
     let cli = Cli::try_parse_from(["dump-log"].iter().chain(&words)).unwrap();
     let refused =
         cli.dump.dump(&cli.dump.paths, &Filter::default(), &Progress::none(), &mut Vec::new(), &mut Vec::new());
-    assert!(refused.unwrap_err().to_string().contains("is locked by a broker"));
+    assert!(refused.unwrap_err().to_string().contains("is locked by a running broker"));
     drop(lock);
 }

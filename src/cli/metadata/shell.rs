@@ -11,13 +11,13 @@ use logbus_cli_common::prompt::converse;
 use logbus_cli_common::terminal::Shown;
 use logbus_offline::metadata_tree::{Node, Reply, Shell, components, load};
 
-/// Walk the state that a metadata log or snapshot holds, without a broker
+/// Browse a metadata log or snapshot offline
 #[derive(Debug, clap::Args)]
 pub struct Args {
-    /// A .log or .checkpoint file of __cluster_metadata-0, of logbus or of Apache Kafka
+    /// A .log or .checkpoint file from __cluster_metadata-0, written by logbus or Apache Kafka
     #[arg(short, long, value_name = "FILE")]
     snapshot: PathBuf,
-    /// ls, cat, find or tree with paths, and no more; without it asks for commands
+    /// Run one command (ls, cat, find or tree) and exit; omit it for an interactive shell
     #[arg(value_name = "COMMAND")]
     command: Vec<String>,
     #[command(flatten)]
@@ -27,15 +27,15 @@ pub struct Args {
 impl Args {
     pub(super) fn run(self) -> Result<Exit, CliError> {
         let root = load(&self.snapshot, env!("CARGO_PKG_VERSION"), "unknown").map_err(|e| {
-            let hint = "--snapshot takes a .log or .checkpoint file below __cluster_metadata-0 of metadata.log.dir";
+            let hint = "--snapshot expects a .log or .checkpoint file from __cluster_metadata-0 in metadata.log.dir";
             CliError::failed(format!("cannot read {}: {e}", self.snapshot.display())).with_hint(hint)
         })?;
         match self.output.format {
             Format::Json | Format::Yaml => return self.document(&root),
             Format::Table | Format::Wide => {}
             _ => {
-                return Err(CliError::usage("the shell's answers are text, json or yaml")
-                    .with_hint("leave out -o, or write -o json"));
+                return Err(CliError::usage("the metadata shell only supports text, json and yaml output")
+                    .with_hint("leave out -o, or use -o json"));
             }
         }
         let mut shell = Shell::new(root, self.command.is_empty());
@@ -52,12 +52,12 @@ impl Args {
         Ok(Exit::Done)
     }
 
-    /// The paths of a `tree` or `cat` as one document, by path.
+    /// Prints the nodes selected by `tree` or `cat` as one document, keyed by path.
     fn document(&self, root: &Node) -> Result<Exit, CliError> {
         let paths = match self.command.split_first() {
             None => vec!["/".to_owned()],
             Some((name, paths)) if matches!(name.as_str(), "tree" | "cat") && !paths.is_empty() => paths.to_vec(),
-            Some(_) => return Err(CliError::usage("-o json goes with `tree PATH…` or `cat PATH…`")),
+            Some(_) => return Err(CliError::usage("-o json requires `tree PATH…` or `cat PATH…`")),
         };
         let mut found = Map::new();
         for path in &paths {
@@ -66,7 +66,7 @@ impl Args {
             }
         }
         if found.is_empty() {
-            return Err(CliError::failed(format!("there is nothing at {}", paths.join(", "))));
+            return Err(CliError::failed(format!("no such path: {}", paths.join(", "))));
         }
         self.output.document("metadata", &Value::Object(found))?;
         Ok(Exit::Done)

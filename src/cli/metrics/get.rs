@@ -5,7 +5,7 @@ use crate::error::{CliError, Exit};
 use crate::output::Listing;
 use crate::table::Table;
 
-/// Show the numbers of metrics
+/// Show the current values of metrics
 #[derive(Debug, clap::Args)]
 pub struct Args {
     #[command(flatten)]

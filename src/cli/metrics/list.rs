@@ -7,7 +7,7 @@ use crate::error::{CliError, Exit};
 use crate::output::Listing;
 use crate::table::Table;
 
-/// List the metrics of a broker, with what they count
+/// List a broker's metrics with their descriptions
 #[derive(Debug, clap::Args)]
 pub struct Args {
     #[command(flatten)]

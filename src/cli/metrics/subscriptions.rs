@@ -8,7 +8,7 @@ use crate::output::Listing;
 use crate::table::Table;
 use logbus_ops::configs::{self, Resource, ResourceType};
 
-/// List what brokers ask of clients' metrics, and of which clients
+/// List client metrics subscriptions
 #[derive(Debug, clap::Args)]
 pub struct Args {
     #[command(flatten)]

@@ -9,15 +9,15 @@ use crate::error::{CliError, Exit};
 use crate::output::say;
 use logbus_model::TimestampMs;
 
-/// Show numbers again and again, and how fast they change
+/// Poll metrics and show their rate of change
 #[derive(Debug, clap::Args)]
 pub struct Args {
     #[command(flatten)]
     wanted: Wanted,
-    /// Time between two looks
+    /// Poll interval
     #[arg(short, long, value_name = "TIME", default_value = "2s", value_parser = display::parse_duration)]
     interval: Duration,
-    /// Stop after so many looks
+    /// Stop after this many polls
     #[arg(short = 'n', long, value_name = "N")]
     count: Option<u64>,
     #[command(flatten)]

@@ -7,41 +7,42 @@ use crate::output::say;
 use logbus_client::{ClientConfig, Guard, Properties};
 use logbus_machine::profiles::Profiles;
 
-/// Keep a way to reach a cluster under a name
+/// Create a connection profile
 #[derive(Debug, clap::Args)]
 pub struct Args {
-    /// The name
+    /// Profile name
     #[arg(value_name = "NAME")]
     name: String,
-    /// Brokers to begin with, HOST:PORT, separated by commas
+    /// Bootstrap servers, as HOST:PORT[,HOST:PORT…]
     #[arg(short = 'b', long = "bootstrap-server", value_name = "HOST:PORT,…")]
     bootstrap: Option<String>,
-    /// Java client properties to take over
+    /// Java client properties file to copy into the profile
     #[arg(long, value_name = "FILE")]
     command_config: Option<PathBuf>,
-    /// A setting of Java's client
+    /// Set a Java client config; may be repeated
     #[arg(long = "set", value_name = "KEY=VALUE")]
     settings: Vec<String>,
     #[command(flatten)]
     limits: Limits,
 }
 
-/// What a profile forbids, and whether it may take another's place.
+/// Options shared by `create` and `import`: the profile's restrictions, and `--force`.
 #[derive(Debug, clap::Args)]
 pub struct Limits {
-    /// Refuse every command that changes something
+    /// Reject all commands that change the cluster
     #[arg(long)]
     read_only: bool,
-    /// Refuse to delete, trim or reset topics and groups that match, such as 'prod-*', and settings that can cost them records
+    /// Protect topics and groups that match this glob, such as 'prod-*', from deletion, trimming, offset resets and
+    /// config changes that can lose records
     #[arg(long, value_name = "GLOB")]
     protect: Vec<String>,
-    /// Replace a profile of this name
+    /// Replace an existing profile with the same name
     #[arg(long)]
     force: bool,
 }
 
 impl Limits {
-    /// Adds the limits to the settings, tries them, and keeps the profile.
+    /// Adds the restrictions to `properties`, validates them, and saves the profile.
     pub(super) fn save(&self, name: &str, mut properties: Properties) -> Result<Exit, CliError> {
         if self.read_only {
             properties.set(Guard::READ_ONLY, "true");
@@ -49,10 +50,10 @@ impl Limits {
         if !self.protect.is_empty() {
             properties.set(Guard::PROTECT, self.protect.join(","));
         }
-        // What no command could use is told now, not when it is needed.
+        // Report an invalid configuration now, instead of when the profile is first used.
         ClientConfig::from_properties(None, &properties)?;
         Profiles::of_user()?.save(name, &properties, self.force)?;
-        say(&format!("kept profile {name}\n"))?;
+        say(&format!("saved profile {name}\n"))?;
         Ok(Exit::Done)
     }
 }
@@ -64,8 +65,9 @@ impl Args {
             None => Properties::default(),
         };
         for setting in &self.settings {
-            let (key, value) =
-                setting.split_once('=').ok_or_else(|| CliError::usage(format!("--set {setting}: write KEY=VALUE")))?;
+            let (key, value) = setting
+                .split_once('=')
+                .ok_or_else(|| CliError::usage(format!("invalid --set {setting}: expected KEY=VALUE")))?;
             properties.set(key, value);
         }
         if let Some(bootstrap) = &self.bootstrap {

@@ -7,16 +7,16 @@ use crate::error::{CliError, Exit};
 use crate::note;
 use logbus_client::Properties;
 
-/// Make a profile of a file with Java client properties
+/// Create a profile from a Java client properties file
 #[derive(Debug, clap::Args)]
 pub struct Args {
-    /// The file, with bootstrap.servers in it or -b beside it
+    /// Properties file; it must set bootstrap.servers unless -b is given
     #[arg(value_name = "FILE.properties")]
     file: PathBuf,
-    /// The name [default: that of the file]
+    /// Profile name [default: the file name without its extension]
     #[arg(long, value_name = "NAME")]
     name: Option<String>,
-    /// Brokers to begin with, HOST:PORT, separated by commas
+    /// Bootstrap servers, as HOST:PORT[,HOST:PORT…]
     #[arg(short = 'b', long = "bootstrap-server", value_name = "HOST:PORT,…")]
     bootstrap: Option<String>,
     #[command(flatten)]

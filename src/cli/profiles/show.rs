@@ -8,10 +8,10 @@ use crate::table::Table;
 use logbus_client::Guard;
 use logbus_machine::profiles::{Profiles, is_secret};
 
-/// Show a profile's settings, without its secrets
+/// Show a profile's configuration, with secrets hidden
 #[derive(Debug, clap::Args)]
 pub struct Args {
-    /// The profile [default: the one in use]
+    /// Profile to show [default: the profile in use]
     #[arg(value_name = "NAME")]
     name: Option<String>,
     #[command(flatten)]
@@ -25,7 +25,7 @@ impl Args {
             Some(name) => name,
             None => profiles.current()?.ok_or_else(|| {
                 CliError::failed("no profile is in use")
-                    .with_hint("`logbus profiles list` shows the profiles there are")
+                    .with_hint("run `logbus profiles list` to see the available profiles")
             })?,
         };
         let properties = profiles.load(&name)?;

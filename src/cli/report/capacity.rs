@@ -13,39 +13,40 @@ use crate::style::Style;
 use crate::table::Table;
 use logbus_ops::report::capacity::{self, Load, Measured, Needs};
 
-/// Show what topics need of disks and networks: rate × size × retention × replication factor
+/// Estimate the disk space and network bandwidth that topics need
 #[derive(Debug, clap::Args)]
-#[command(after_help = "\
-Rates are those of the last --window, by the times of records, or of as much of it as a topic's records go back (OVER).
-What came for less than a minute foretells no need. With --rate no cluster is asked.
+#[command(after_help = "Disk space is estimated as rate × record size × retention × replication factor.
+Rates are measured from record timestamps over the last --window, or over a shorter period if the
+topic's records do not go back that far (column OVER). A topic with less than a minute of records
+gets no disk estimate. With --rate, the command does not connect to a cluster.
 
 Examples:
   logbus report capacity
   logbus report capacity orders --window 24h --growth 2
   logbus report capacity --rate 50000 --record-size 1kB --retention 7d --replication-factor 3 --readers 4")]
 pub struct Args {
-    /// Topics; none for all
+    /// Topics to include [default: all]
     #[arg(value_name = "TOPIC", conflicts_with = "rate")]
     topics: Vec<String>,
-    /// Over which time rates are measured
+    /// Period over which rates are measured
     #[arg(long, value_name = "TIME", default_value = "1h", value_parser = display::parse_duration)]
     window: Duration,
-    /// As if so many times as much came
+    /// Multiply the record rates by this factor
     #[arg(long, value_name = "FACTOR", default_value_t = 1.0)]
     growth: f64,
-    /// Records a second of a topic that is only thought of
+    /// Estimate a hypothetical topic with this many records per second
     #[arg(long, value_name = "N", requires = "record_size")]
     rate: Option<f64>,
-    /// Bytes of one of its records, as compressed as they will be
+    /// Record size of the hypothetical topic, after compression
     #[arg(long, value_name = "SIZE", value_parser = display::parse_size, requires = "rate")]
     record_size: Option<u64>,
-    /// How long it keeps them
+    /// Retention time of the hypothetical topic
     #[arg(long, value_name = "TIME", default_value = "7d", value_parser = display::parse_duration)]
     retention: Duration,
-    /// Replicas of each of its partitions
+    /// Replication factor of the hypothetical topic
     #[arg(short, long, value_name = "N", default_value_t = 3)]
     replication_factor: usize,
-    /// How many groups read it
+    /// Number of consumer groups that read the hypothetical topic
     #[arg(long, value_name = "N", default_value_t = 1)]
     readers: usize,
     #[command(flatten)]
@@ -76,7 +77,7 @@ impl Args {
 
     fn report(self) -> Result<Exit, CliError> {
         if !(self.growth.is_finite() && self.growth > 0.0) {
-            return Err(CliError::usage(format!("--growth {}: write a factor above 0", self.growth)));
+            return Err(CliError::usage(format!("invalid --growth {}: expected a factor greater than 0", self.growth)));
         }
         let measured = match (self.rate, self.record_size) {
             (Some(rate), Some(size)) => {
@@ -122,7 +123,7 @@ fn shown(measured: Measured, growth: f64) -> Shown {
     for mut load in measured.loads {
         load.records_per_second *= growth;
         let needs = load.needs();
-        // A topic without limit needs what it has, at least.
+        // A topic without a retention limit needs at least its current size.
         let disk = needs.disk.or(load.disk_now.map(|bytes| bytes as f64)).unwrap_or(0.0);
         total.disk = total.disk.map(|sum| sum + disk);
         total.network_in += needs.network_in;
@@ -176,19 +177,19 @@ fn table(shown: &Shown, style: Style) -> Table {
     table
 }
 
-/// The whole in one line: what is needed, and what there is.
+/// Formats the total of the estimates, compared with the available disk space.
 fn sum(shown: &Shown) -> String {
     let needed = shown.total.disk.unwrap_or(0.0);
-    // Of these only what they have now is in the sum.
+    // Topics without an estimate count with their current size only.
     let open = shown.topics.iter().filter(|row| row.needs.disk.is_none()).count();
     let at_least = if open > 0 { "at least " } else { "" };
     let young: Vec<&str> =
         shown.topics.iter().filter(|row| row.load.is_too_young()).map(|row| row.load.topic.as_str()).collect();
     let young = match young[..] {
         [] => String::new(),
-        [name] => format!("{name} has records of less than a minute: ask again later\n"),
+        [name] => format!("{name} has less than a minute of records: try again later\n"),
         [name, ref more @ ..] => {
-            format!("{name} and {} more have records of less than a minute: ask again later\n", more.len())
+            format!("{name} and {} more have less than a minute of records: try again later\n", more.len())
         }
     };
     let disks = match shown.disk_total {
@@ -199,5 +200,5 @@ fn sum(shown: &Shown) -> String {
         _ => String::new(),
     };
     let (into, out) = (bytes(shown.total.network_in, Style::Human), bytes(shown.total.network_out, Style::Human));
-    format!("in all: disk {at_least}{}{disks}, network {into}/s in, {out}/s out\n{young}", bytes(needed, Style::Human))
+    format!("total: disk {at_least}{}{disks}, network {into}/s in, {out}/s out\n{young}", bytes(needed, Style::Human))
 }

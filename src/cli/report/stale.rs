@@ -10,25 +10,29 @@ use crate::output::{Listing, say};
 use crate::partial_answer::PartialAnswer;
 use crate::style::Style;
 use crate::table::Table;
-use logbus_model::{TimestampMs, shell_quoted};
+use logbus_model::{TimestampMs, plural, shell_quoted};
 use logbus_ops::report::stale::{self, Kind, Report, Stale, Why};
 
-/// Show topics and groups that nobody seems to use
+/// Find topics and groups that appear to be unused
 #[derive(Debug, clap::Args)]
-#[command(after_help = "\
-A topic is stale when no record came for so long and no group has members that read it, whether these commit or not; a
-group when it has no members and its topics are gone, or nothing comes to them, or it was left behind. While one group
-does not tell what it reads, no topic is called stale. Who reads without a group no cluster tells, nor when a group
-committed last, nor when a topic was made that holds nothing: look before you delete.
+#[command(
+    after_help = "A topic is stale if it received no records within --older-than and no group member consumes it,
+with or without committing offsets. A group is stale if it has no members and its topics were
+deleted, receive no records, or have records that it has not consumed. If the subscriptions of
+any group are unknown, no topic is reported as stale.
+
+Check before you delete: a cluster does not report consumers without a group, the time of a
+group's last commit, or the creation time of an empty topic.
 
 Examples:
   logbus report stale --older-than 90d
-  logbus report stale --script delete.sh         a script that would delete them, to be read first")]
+  logbus report stale --script delete.sh         write a deletion script to review and run"
+)]
 pub struct Args {
-    /// How long no record came to a topic
+    /// Report topics that received no records for this long
     #[arg(long, value_name = "TIME", default_value = "30d", value_parser = display::parse_duration)]
     older_than: Duration,
-    /// Write a shell script that deletes what was found
+    /// Write a shell script that deletes the stale topics and groups
     #[arg(long, value_name = "FILE")]
     script: Option<PathBuf>,
     #[command(flatten)]
@@ -52,17 +56,17 @@ impl Args {
         if let Some(path) = &self.script {
             std::fs::write(path, script(&found, &self.connect.words()?))
                 .map_err(|e| CliError::file("write", path, &e))?;
-            note!("wrote {}: read it before you run it", path.display());
+            note!("wrote {}: review it before you run it", path.display());
         }
         let is_whole = untold.is_empty();
         if !found.is_empty() || !self.output.is_table() {
             let names = || found.iter().map(|one| one.name.clone()).collect();
             self.output.show("stale", &found, names, |_, style| table(&found, style))?;
         } else if is_whole {
-            say("Everything is in use.\n")?;
+            say("No stale topics or groups found.\n")?;
         }
         if !is_whole {
-            note!("no topic is called stale: not every group tells what it reads");
+            note!("no topics are reported as stale, because the subscriptions of some groups are unknown");
         }
         Ok(untold.end(true))
     }
@@ -75,19 +79,20 @@ const fn kind(kind: Kind) -> &'static str {
     }
 }
 
-/// Why, and what speaks against it.
+/// Formats the reason why a resource is stale, with a caveat for compacted topics.
 fn reason(one: &Stale, style: Style) -> String {
-    let but = if one.compacted { "; but it is compacted: schemas, connectors and others keep state so" } else { "" };
+    let but =
+        if one.compacted { "; but it is compacted, so it may store schemas, connector state or similar" } else { "" };
     format!("{}{but}", why(&one.why, style))
 }
 
 fn why(why: &Why, style: Style) -> String {
     match why {
-        Why::Idle => "no record came for long, nobody reads it".to_owned(),
-        Why::NoRecords => "holds no record, nobody reads it".to_owned(),
-        Why::TopicsGone => "no members, its topics are gone".to_owned(),
-        Why::LeftBehind { lag } => format!("no members, {} records behind", style.count(*lag)),
-        Why::NothingToRead => "no members, nothing comes to its topics".to_owned(),
+        Why::Idle => "no recent records, no consumers".to_owned(),
+        Why::NoRecords => "no records, no consumers".to_owned(),
+        Why::TopicsGone => "no members, its topics were deleted".to_owned(),
+        Why::LeftBehind { lag } => format!("no members, {} behind", plural(style.count(*lag), "record")),
+        Why::NothingToRead => "no members, no new records in its topics".to_owned(),
         Why::Nothing => "no members, no offsets".to_owned(),
     }
 }
@@ -107,8 +112,8 @@ fn table(found: &[Stale], style: Style) -> Table {
     table
 }
 
-/// The deletions as commands, each below its reason; `cluster` are the options that name it. What may well be in use is
-/// left to the reader.
+/// Returns a script with one delete command per resource, each below its reason. `cluster` contains the connection
+/// options. Commands for compacted topics are commented out, because those may still be in use.
 fn script(found: &[Stale], cluster: &str) -> String {
     let mut text = String::new();
     for one in found {
@@ -125,7 +130,7 @@ fn script(found: &[Stale], cluster: &str) -> String {
             kind(one.kind)
         ));
     }
-    // Control characters are quoted as $'\x0a', which not every sh reads.
+    // Control characters are quoted as $'\x0a', which not every sh supports.
     let shell = if text.contains("$'\\x") { "bash" } else { "sh" };
     format!("#!/bin/{shell}\nset -eu\n{text}")
 }
@@ -135,7 +140,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_script_says_why_and_quotes_names() {
+    fn script_includes_reasons_and_quotes_names() {
         let group = Stale {
             kind: Kind::Group,
             name: "it's".into(),

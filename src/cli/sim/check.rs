@@ -10,28 +10,28 @@ use crate::display;
 use crate::error::{CliError, Exit};
 use crate::output::{print_json, say};
 use logbus_cli_common::lines;
+use logbus_model::plural;
 use logbus_sim::check::{Report, check, check_unsynced};
 use logbus_sim::history::{History, HistoryError};
 
-/// Look for lost, doubled, reordered and made-up records in what clients recorded
+/// Check a client history for lost, duplicated, reordered and phantom records
 ///
-/// Exits with 5 when a history shows an anomaly. The format of the file is in the documentation of the module
-/// `sim::history`.
+/// Exits with 5 if the history contains an anomaly. The file format is documented in the `sim::history` module.
 #[derive(Debug, clap::Args)]
 pub struct Args {
-    /// A history in JSON lines; - for standard input
+    /// History file in JSON Lines format, or - for standard input
     #[arg(value_name = "FILE")]
     file: PathBuf,
-    /// Let a power cut of all nodes take what was acknowledged so long before it, from the end of each partition: 60s
-    /// where `log.flush.offset.checkpoint.interval.ms` is as it comes
+    /// When all nodes lose power, allow each partition to lose the last records that were acknowledged within this
+    /// time; use 60s for the default `log.flush.offset.checkpoint.interval.ms`
     #[arg(long, value_name = "TIME", value_parser = display::parse_duration)]
     unsynced: Option<Duration>,
-    /// Form of the answer
-    #[arg(short = 'o', long, value_enum, default_value_t = Form::Text, value_name = "FORM", help_heading = "Output")]
+    /// Output format
+    #[arg(short = 'o', long, value_enum, default_value_t = Form::Text, value_name = "FORMAT", help_heading = "Output")]
     output: Form,
 }
 
-/// Findings of one kind that a person is shown.
+/// Maximum number of findings of each kind in text output.
 const SHOWN: usize = 20;
 
 impl Args {
@@ -56,55 +56,58 @@ impl Args {
             return Ok(Exit::Done);
         }
         let error = CliError::failed(match report.findings.len() {
-            1 => "the history shows an anomaly".to_owned(),
-            n => format!("the history shows {n} anomalies"),
+            1 => "the history contains 1 anomaly".to_owned(),
+            n => format!("the history contains {n} anomalies"),
         });
-        let hint = format!("`sed -n 'LINEp' {}` shows a line that is named above", self.file.display());
+        let hint = format!("run `sed -n 'LINEp' {}` to see one of the lines listed above", self.file.display());
         Err(error.with_exit(Exit::ConditionFails).with_hint(hint))
     }
 
     fn unusable(&self, error: &HistoryError) -> CliError {
         let hint = match error {
             HistoryError::Contradiction { .. } => {
-                "the recorder is at fault: nothing can be concluded about the cluster"
+                "this is a bug in the program that recorded the history, so the cluster cannot be evaluated"
             }
-            HistoryError::Read { .. } => "is it a file of text?",
-            _ => "a history is JSON lines, the first of which describes the run",
+            HistoryError::Read { .. } => "check that it is a text file",
+            _ => "a history is in JSON Lines format, and its first line describes the run",
         };
         CliError::failed(format!("{}: {error}", self.file.display())).with_hint(hint)
     }
 }
 
-/// A report for a person.
+/// Formats a report as text.
 pub(super) fn in_words(report: &Report) -> String {
     let count = |n: usize| display::count(n as i64);
     let mut text = format!(
-        "{} sends: {} acknowledged, {} failed, {} unknown\n{} records polled, {} in the final read\n",
-        count(report.sends),
+        "{}: {} acknowledged, {} failed, {} unknown\n{} polled, {} in the final read\n",
+        plural(count(report.sends), "send"),
         count(report.acked),
         count(report.failed),
         count(report.unknown),
-        count(report.polled),
+        plural(count(report.polled), "record"),
         count(report.final_records)
     );
     let mut told = |line: std::fmt::Arguments<'_>| {
-        // Writing to a text does not fail.
+        // Writing to a `String` cannot fail.
         let _ = text.write_fmt(line);
     };
     if report.interleaved > 0 {
-        told(format_args!("{} pairs of transactions interleave, as they may\n", count(report.interleaved)));
+        told(format_args!("{} of interleaved transactions (allowed)\n", plural(count(report.interleaved), "pair")));
     }
     if report.allowed_duplicates > 0 {
         told(format_args!(
-            "{} duplicates, as producers without idempotence may leave\n",
-            count(report.allowed_duplicates)
+            "{} (allowed for non-idempotent producers)\n",
+            plural(count(report.allowed_duplicates), "duplicate")
         ));
     }
     if report.allowed_losses > 0 {
-        told(format_args!("{} records went with the power of all nodes, as they may\n", count(report.allowed_losses)));
+        told(format_args!(
+            "{} lost when all nodes lost power (allowed)\n",
+            plural(count(report.allowed_losses), "record")
+        ));
     }
     if report.holds() {
-        told(format_args!("no anomaly\n"));
+        told(format_args!("no anomalies found\n"));
     }
     for of_kind in report.findings.chunk_by(|one, two| one.anomaly == two.anomaly) {
         told(format_args!("{}: {}\n", of_kind[0].anomaly, count(of_kind.len())));
@@ -114,7 +117,7 @@ pub(super) fn in_words(report: &Report) -> String {
             told(format_args!("  {}{place}{} (lines {})\n", finding.partition, finding.what, lines.join(", ")));
         }
         if of_kind.len() > SHOWN {
-            told(format_args!("  … and {} more; `-o json` has all\n", count(of_kind.len() - SHOWN)));
+            told(format_args!("  … and {} more; use `-o json` to see all\n", count(of_kind.len() - SHOWN)));
         }
     }
     text
@@ -125,15 +128,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_report_names_each_anomaly_with_its_lines() {
+    fn report_lists_each_anomaly_with_its_line_numbers() {
         let text = r#"{"event":"history","version":1,"idempotent":true,"isolation":"read_committed"}
 {"event":"send","at":1,"client":"p","seq":0,"topic":"t","partition":0,"value":17}
 {"event":"acked","at":2,"client":"p","seq":0,"offset":0}
 {"event":"final","at":3,"topic":"t","partition":0,"start":0,"records":[]}
 "#;
         let report = check(&History::read(text.as_bytes()).unwrap()).unwrap();
-        let expected = "\
-1 sends: 1 acknowledged, 0 failed, 0 unknown
+        let expected = "1 send: 1 acknowledged, 0 failed, 0 unknown
 0 records polled, 0 in the final read
 A3 unseen write: 1
   t-0: value 17 (send 0 of p) is at offset 0, and the final read is empty (lines 2, 3)

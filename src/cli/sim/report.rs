@@ -1,4 +1,4 @@
-//! What many seeds came to, for a person and as JSON.
+//! Results aggregated over seeds, as text and as JSON.
 
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
@@ -6,6 +6,7 @@ use std::fmt::Write as _;
 use serde::Serialize;
 
 use crate::display;
+use logbus_model::plural;
 use logbus_sim::SeedReport;
 
 /// The JSON document.
@@ -13,11 +14,11 @@ use logbus_sim::SeedReport;
 pub(super) struct Answer<'a> {
     #[serde(flatten)]
     pub totals: &'a Totals,
-    /// Seeds that break a rule.
+    /// Seeds that violated an invariant.
     pub failed: &'a [SeedReport],
 }
 
-/// Sums over seeds.
+/// Totals over all seeds.
 #[derive(Debug, Default, Serialize)]
 pub(super) struct Totals {
     pub seeds: u64,
@@ -36,7 +37,7 @@ pub(super) struct Totals {
     pub messages_copied: u64,
     pub messages_delayed: u64,
     pub batches_lost: u64,
-    /// Fingerprint of the last seed: equal for equal runs.
+    /// Fingerprint of the last seed's run. Identical runs have the same fingerprint.
     pub fingerprint: String,
 }
 
@@ -63,14 +64,14 @@ impl Totals {
         self.fingerprint.clone_from(&report.fingerprint);
     }
 
-    /// What never happened, of all that should.
+    /// Returns the kinds of fault that never occurred.
     pub fn missed(&self) -> Vec<&'static str> {
         let kinds = self.faults.iter().filter(|(_, count)| **count == 0).map(|(kind, _)| *kind);
         let hits = [
             ("a lost message", self.messages_lost),
-            ("a repeated message", self.messages_copied),
+            ("a duplicated message", self.messages_copied),
             ("a delayed message", self.messages_delayed),
-            ("a record lost with the power", self.batches_lost),
+            ("a record lost in a power failure", self.batches_lost),
         ];
         kinds.chain(hits.into_iter().filter(|(_, count)| *count == 0).map(|(what, _)| what)).collect()
     }
@@ -78,14 +79,14 @@ impl Totals {
     pub fn in_words(&self) -> String {
         let count = |n: u64| display::count(n as i64);
         let mut text = format!(
-            "{} seeds, {} faults, {} events in {} of simulated time\n",
-            count(self.seeds),
-            count(self.steps),
-            count(self.events),
+            "{}, {}, {} in {} of simulated time\n",
+            plural(count(self.seeds), "seed"),
+            plural(count(self.steps), "fault"),
+            plural(count(self.events), "event"),
             display::duration(std::time::Duration::from_secs(self.simulated_s as u64))
         );
         let mut told = |what: &str, line: String| {
-            // Writing to a text does not fail.
+            // Writing to a `String` cannot fail.
             let _ = writeln!(text, "{what:<10} {line}");
         };
         told(
@@ -99,36 +100,37 @@ impl Totals {
             ),
         );
         let terms = (count(self.leader_epochs), count(self.controller_epochs));
-        told("elections", format!("{} of partitions, {} of controllers", terms.0, terms.1));
+        told("elections", format!("{} of partition leaders, {} of controllers", terms.0, terms.1));
         let faults: Vec<String> = self.faults.iter().map(|(kind, n)| format!("{kind} {}", count(*n))).collect();
         told("faults", faults.join(", "));
         told(
             "hits",
             format!(
-                "{} messages lost, {} repeated, {} delayed, {} batches lost with the power",
-                count(self.messages_lost),
+                "{} lost, {} duplicated, {} delayed, {} lost in power failures",
+                plural(count(self.messages_lost), "message"),
                 count(self.messages_copied),
                 count(self.messages_delayed),
-                count(self.batches_lost)
+                plural(count(self.batches_lost), "batch")
             ),
         );
         if self.seeds == 1 {
             told("run", self.fingerprint.clone());
         }
         let verdict = match self.seeds_failed {
-            0 => "every rule holds".to_owned(),
-            failed => format!("{failed} seeds break a rule"),
+            0 => "all invariants hold".to_owned(),
+            failed => format!("{} violated an invariant", plural(failed, "seed")),
         };
         told("verdict", verdict);
         text
     }
 }
 
-/// A seed that breaks a rule.
+/// Formats the report of a seed that violated an invariant.
 pub(super) fn failure(report: &SeedReport) -> String {
-    let combined = if report.combined { "controllers among them" } else { "controllers beside them" };
-    let (seed, brokers, partitions) = (report.seed, report.brokers, report.partitions);
-    let mut text = format!("seed {seed}: {brokers} brokers, {combined}, {partitions} partitions\n");
+    let combined = if report.combined { "combined mode" } else { "dedicated controllers" };
+    let (seed, brokers, partitions) =
+        (report.seed, plural(report.brokers, "broker"), plural(report.partitions, "partition"));
+    let mut text = format!("seed {seed}: {brokers}, {combined}, {partitions}\n");
     for broken in &report.broken {
         let _ = writeln!(text, "  {}: {}", broken.rule, broken.what);
     }

@@ -8,10 +8,10 @@ use crate::output::Listing;
 use crate::table::Table;
 use logbus_offline::storage;
 
-/// Show whose the files in data directories are
+/// Show the cluster, node and size of log directories
 #[derive(Debug, clap::Args)]
 pub struct Args {
-    /// Data directories
+    /// Log directories to inspect
     #[arg(value_name = "DIR", default_value = "./logbus-data")]
     dirs: Vec<PathBuf>,
     #[command(flatten)]
@@ -23,7 +23,7 @@ impl Args {
         let mut found = Vec::new();
         for dir in &self.dirs {
             let info = storage::info(dir).map_err(|e| {
-                let hint = "name a directory of `log.dirs`; `logbus broker` keeps its own in ./logbus-data";
+                let hint = "pass a directory from `log.dirs`; `logbus broker` uses ./logbus-data by default";
                 CliError::failed(e.to_string()).with_hint(hint)
             });
             found.push(info?);

@@ -11,19 +11,19 @@ use crate::output::Output;
 use logbus_model::base64_decode;
 use logbus_ops::tokens::{self, Principal, Token};
 
-/// Make a token
+/// Create a delegation token
 #[derive(Debug, clap::Args)]
 pub struct CreateArgs {
-    /// For whom, User:name; without it for the user who asks
+    /// Token owner, as User:name [default: the authenticated user]
     #[arg(long, value_name = "PRINCIPAL", value_parser = parse_principal)]
     owner: Option<Principal>,
-    /// Who may renew it beside the owner, User:name; may be repeated
+    /// Principal that may renew the token in addition to the owner, as User:name; may be repeated
     #[arg(long = "renewer", value_name = "PRINCIPAL", value_parser = parse_principal)]
     renewers: Vec<Principal>,
-    /// How long it lives at most; without it as long as the brokers let it
+    /// Maximum lifetime of the token [default: the broker's maximum]
     #[arg(long, value_name = "TIME", value_parser = display::parse_duration)]
     max_life: Option<Duration>,
-    /// Show for whom it would be, change nothing
+    /// Show the token's owner without creating the token
     #[arg(long)]
     dry_run: bool,
     #[command(flatten)]
@@ -32,16 +32,16 @@ pub struct CreateArgs {
     output: Output,
 }
 
-/// Let a token live longer
+/// Renew a delegation token
 #[derive(Debug, clap::Args)]
 pub struct RenewArgs {
-    /// The HMAC of the token, in base64
+    /// HMAC of the token, in base64
     #[arg(value_parser = parse_hmac)]
     hmac: Hmac,
-    /// For how long; without it as long as the brokers let it
+    /// Renewal period [default: the broker's expiry time]
     #[arg(long = "for", value_name = "TIME", value_parser = display::parse_duration)]
     period: Option<Duration>,
-    /// Show which token it is, change nothing
+    /// Show the token without renewing it
     #[arg(long)]
     dry_run: bool,
     #[command(flatten)]
@@ -50,16 +50,16 @@ pub struct RenewArgs {
     output: Output,
 }
 
-/// Let a token expire; at once if no time is given
+/// Expire a delegation token, immediately or after a delay
 #[derive(Debug, clap::Args)]
 pub struct ExpireArgs {
-    /// The HMAC of the token, in base64
+    /// HMAC of the token, in base64
     #[arg(value_parser = parse_hmac)]
     hmac: Hmac,
-    /// After how long
+    /// Delay until the token expires [default: immediately]
     #[arg(long = "after", value_name = "TIME", value_parser = display::parse_duration)]
     period: Option<Duration>,
-    /// Show which token it is, change nothing
+    /// Show the token without expiring it
     #[arg(long)]
     dry_run: bool,
     #[command(flatten)]
@@ -68,7 +68,7 @@ pub struct ExpireArgs {
     output: Output,
 }
 
-/// What a token is named by when it is changed.
+/// The HMAC that identifies a token to renew or expire.
 #[derive(Clone, Debug)]
 struct Hmac {
     text: String,
@@ -76,11 +76,12 @@ struct Hmac {
 }
 
 fn parse_hmac(text: &str) -> Result<Hmac, String> {
-    let bytes = base64_decode(text).ok_or_else(|| "it is no base64".to_owned())?;
+    let bytes = base64_decode(text).ok_or_else(|| "not valid base64".to_owned())?;
     Ok(Hmac { text: text.to_owned(), bytes })
 }
 
-/// -1 stands for what the brokers are set to, or for at once.
+/// Converts a duration to milliseconds. `None` becomes -1, which means the broker's default or, for expiry,
+/// immediately.
 fn millis(time: Option<Duration>) -> i64 {
     time.map_or(-1, |time| i64::try_from(time.as_millis()).unwrap_or(i64::MAX))
 }
@@ -88,12 +89,12 @@ fn millis(time: Option<Duration>) -> i64 {
 impl CreateArgs {
     pub(super) fn run(self) -> Result<Exit, CliError> {
         if self.dry_run {
-            // Who may not have tokens may not ask for them either.
+            // A session that is not allowed to create tokens cannot describe them either, so this checks for that.
             self.connect.run(|cluster| async move { tokens::describe(&cluster, &[]).await })?;
-            let owner = self.owner.map_or("the user who asks".to_owned(), |(kind, name)| format!("{kind}:{name}"));
+            let owner = self.owner.map_or("the authenticated user".to_owned(), |(kind, name)| format!("{kind}:{name}"));
             let mut actions = Actions::new(&self.output, "create", "token", true)?;
-            actions.did(&owner, &format!("would make a token for {owner}"))?;
-            return actions.finish("leave out --dry-run to make it");
+            actions.did(&owner, &format!("would create a token for {owner}"))?;
+            return actions.finish("leave out --dry-run to create it");
         }
         self.output.validate(&[(); 0], |_, style| table(&[], true, style))?;
         let (owner, renewers, life) = (self.owner, self.renewers, millis(self.max_life));
@@ -115,9 +116,9 @@ impl RenewArgs {
     pub(super) fn run(self) -> Result<Exit, CliError> {
         let mut actions = Actions::new(&self.output, "renew", "token", self.dry_run)?;
         if self.dry_run {
-            let would = preview(&self.connect, &self.hmac, "live longer")?;
+            let would = preview(&self.connect, &self.hmac, "renew")?;
             actions.did(&self.hmac.text, &would)?;
-            return actions.finish("leave out --dry-run to do it");
+            return actions.finish("leave out --dry-run to renew it");
         }
         let (Hmac { text, bytes }, period) = (self.hmac, millis(self.period));
         let expires = self.connect.run(|cluster| async move { tokens::renew(&cluster, &bytes, period).await })?;
@@ -132,7 +133,7 @@ impl ExpireArgs {
         if self.dry_run {
             let would = preview(&self.connect, &self.hmac, "expire")?;
             actions.did(&self.hmac.text, &would)?;
-            return actions.finish("leave out --dry-run to do it");
+            return actions.finish("leave out --dry-run to expire it");
         }
         let (Hmac { text, bytes }, period) = (self.hmac, millis(self.period));
         let expires = self.connect.run(|cluster| async move { tokens::expire(&cluster, &bytes, period).await })?;
@@ -141,13 +142,13 @@ impl ExpireArgs {
     }
 }
 
-/// Says which token would be changed.
+/// Returns the dry-run message for the token with this HMAC.
 fn preview(connect: &Connect, hmac: &Hmac, how: &str) -> Result<String, CliError> {
     let tokens = connect.run(|cluster| async move { tokens::describe(&cluster, &[]).await })?;
     let token = tokens.into_iter().find(|token| base64_decode(&token.hmac).is_some_and(|known| known == hmac.bytes));
     let Token { token_id, owner, .. } = token.ok_or_else(|| {
-        CliError::failed("there is no token with this HMAC, or you may not see it")
-            .with_hint("`logbus tokens list` shows the tokens there are")
+        CliError::failed("no token has this HMAC, or you are not authorized to see it")
+            .with_hint("run `logbus tokens list` to see the available tokens")
     })?;
-    Ok(format!("would let token {token_id} of {owner} {how}"))
+    Ok(format!("would {how} token {token_id} of {owner}"))
 }

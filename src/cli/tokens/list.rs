@@ -6,10 +6,10 @@ use crate::error::{CliError, Exit};
 use crate::output::Listing;
 use logbus_ops::tokens::{self, Principal};
 
-/// List the tokens that one may see
+/// List the delegation tokens that you are authorized to see
 #[derive(Debug, clap::Args)]
 pub struct Args {
-    /// Only those of these owners, User:name
+    /// Only list tokens of this owner, as User:name; may be repeated
     #[arg(long = "owner", value_name = "PRINCIPAL", value_parser = parse_principal)]
     owners: Vec<Principal>,
     #[command(flatten)]

@@ -1,4 +1,4 @@
-//! What `top` has done to a cluster, as the commands do it: the same checks, the same words, the same ways back.
+//! Runs the actions of `top` with the same checks, messages and undo files as the equivalent commands.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -13,7 +13,7 @@ use crate::style::Style;
 use crate::table::{Side, Table};
 use crate::topics::{delete as topic, refusal_of};
 use logbus_client::{At, Cluster};
-use logbus_model::{SuggestedCommand, TimestampMs};
+use logbus_model::{SuggestedCommand, TimestampMs, plural};
 use logbus_ops::elections::{self, ElectionOutcome, ElectionType};
 use logbus_ops::groups::reset::{self, Scope};
 use logbus_ops::workflows::drain;
@@ -27,10 +27,10 @@ use logbus_ops::topics::busy::busy;
 use logbus_ops::{OpsError, groups, topics, undo};
 use logbus_tui::acts::{Act, Foreseen, Operator, Plan, ResetTo, Sheet, Told};
 
-/// Carries out what is decided in `top`.
+/// Previews and runs the actions that the user selects in `top`.
 pub(super) struct Hands {
     cluster: Cluster,
-    /// The options that name the cluster, for the commands that are shown.
+    /// Connection options to append to suggested commands.
     options: String,
     /// The replication throttle of a drain, in bytes per second.
     throttle: u64,
@@ -64,7 +64,7 @@ fn sheet(table: Table) -> Sheet {
     Sheet { columns: columns.into_iter().map(|(name, side)| (name, side == Side::Right)).collect(), rows }
 }
 
-/// The command that does the same, without the options that name the cluster.
+/// Returns the equivalent command, without connection options.
 fn command(act: &Act, throttle: u64) -> SuggestedCommand {
     let new = SuggestedCommand::new;
     match act {
@@ -89,7 +89,7 @@ fn command(act: &Act, throttle: u64) -> SuggestedCommand {
     }
 }
 
-/// Adds the options that name the cluster. They go before a `--`, after which they would be read as names.
+/// Adds the connection options to a command. They go before any `--`, after which they would be parsed as names.
 pub(super) fn on_cluster(command: &SuggestedCommand, options: &str) -> String {
     let line = command.to_string();
     match line.split_once(" -- ").filter(|(before, _)| !before.contains('\'')) {
@@ -98,17 +98,17 @@ pub(super) fn on_cluster(command: &SuggestedCommand, options: &str) -> String {
     }
 }
 
-/// Formats a rate exactly, as `--throttle` takes it.
+/// Formats a rate without rounding, in the syntax of `--throttle`.
 fn rate(bytes: u64) -> String {
     if bytes.is_multiple_of(1_000_000) { format!("{}MB", bytes / 1_000_000) } else { bytes.to_string() }
 }
 
-/// A topic or a partition, as commands take it.
+/// Formats a topic or partition as a command argument.
 fn place(topic: &str, partition: Option<i32>) -> String {
     partition.map_or_else(|| topic.to_owned(), |partition| format!("{topic}:{partition}"))
 }
 
-/// What was found out about an act.
+/// The preview of an action.
 struct Found {
     says: Vec<String>,
     table: Option<Table>,
@@ -122,8 +122,8 @@ async fn look_up(cluster: &Cluster, act: &Act, drain_rate: u64) -> Result<Found,
             let foreseen = elections::foresee(cluster, ElectionType::Preferred, Some(&wanted)).await?;
             let led = foreseen.iter().filter(|e| e.outcome == ElectionOutcome::WouldElect).count();
             let says = match led {
-                0 => "no partition would get another leader".to_owned(),
-                n => format!("{n} of {} partitions would get a new leader", foreseen.len()),
+                0 => "no partition would get a new leader".to_owned(),
+                n => format!("{n} of {} would get a new leader", plural(foreseen.len(), "partition")),
             };
             let plan = (led > 0).then_some(Plan::AsOrdered);
             Ok(Found { says: vec![says], table: Some(elect::table(&foreseen)), plan })
@@ -139,7 +139,7 @@ async fn look_up(cluster: &Cluster, act: &Act, drain_rate: u64) -> Result<Found,
             let plan = offset_reset::plan(cluster, group, &Scope::Committed, &target(to)?).await?;
             let changes = plan.moves.iter().any(|m| m.change() != Some(0));
             let mut says = vec![format!("would {}", reset_offsets::what(&plan))];
-            // Where it would go is worth a look before the members are stopped.
+            // Show the plan even if the group is active, so that the user can review it before stopping the consumers.
             let blocked = reset::movable(cluster, group).await.err();
             let is_free = blocked.is_none();
             says.extend(blocked.into_iter().flat_map(|error| CliError::from(error).lines()));
@@ -154,7 +154,7 @@ async fn look_up(cluster: &Cluster, act: &Act, drain_rate: u64) -> Result<Found,
         Act::Drain(broker) => {
             let plan = drain::plan(cluster, *broker).await.map_err(OpsError::from)?;
             if plan.moves.is_empty() {
-                return Ok(Found { says: vec!["Nothing has to move.".to_owned()], table: None, plan: None });
+                return Ok(Found { says: vec!["No replicas need to move.".to_owned()], table: None, plan: None });
             }
             let speed = format!("replication is throttled to {}/s per broker (top --throttle)", rate(drain_rate));
             let says = vec![carry_out::sum(&plan), speed];
@@ -163,9 +163,9 @@ async fn look_up(cluster: &Cluster, act: &Act, drain_rate: u64) -> Result<Found,
         Act::CancelMoves(partition) => {
             let moving = requests::moving(cluster, only(partition).as_ref()).await?;
             let says = match moving.len() {
-                0 => "Nothing is moving.".to_owned(),
-                1 => "would stop 1 move: replicas stay where they were".to_owned(),
-                n => format!("would stop {n} moves: replicas stay where they were"),
+                0 => "No reassignments are in progress.".to_owned(),
+                1 => "would cancel 1 reassignment and keep the original replicas".to_owned(),
+                n => format!("would cancel {n} reassignments and keep the original replicas"),
             };
             let mut table = Table::new(&["TOPIC", ">P", "REPLICAS", "ADDING", "REMOVING"]);
             for ((topic, partition), m) in &moving {
@@ -178,8 +178,8 @@ async fn look_up(cluster: &Cluster, act: &Act, drain_rate: u64) -> Result<Found,
         Act::ClearThrottles => {
             let (scope, silent) = throttle::release(cluster, &[], &[], true).await?;
             let is_set = scope != Limits::default();
-            let says = if is_set { rates::released(&scope, true) } else { "No rate is set.".to_owned() };
-            let untold = rates::untold(&silent, "does not say whether it has a rate", "--clear");
+            let says = if is_set { rates::released(&scope, true) } else { "No throttles are set.".to_owned() };
+            let untold = rates::untold(&silent, "did not report its throttle", "--clear");
             let says = std::iter::once(says).chain(untold.flat_map(|(_, error)| error.lines())).collect();
             Ok(Found { says, table: None, plan: is_set.then_some(Plan::AsOrdered) })
         }
@@ -201,7 +201,7 @@ fn only(partition: &Option<At>) -> Option<BTreeSet<At>> {
     partition.clone().map(|at| BTreeSet::from([at]))
 }
 
-/// Does it; the sentence that matters comes first.
+/// Runs an action. The first line of the result is the summary.
 async fn carry_out_on(hands: &Hands, act: &Act, plan: Option<Plan>) -> Result<Vec<String>, CliError> {
     let cluster = &hands.cluster;
     match (act, plan) {
@@ -213,10 +213,11 @@ async fn carry_out_on(hands: &Hands, act: &Act, plan: Option<Plan>) -> Result<Ve
             match led {
                 0 => match refused.next() {
                     Some(error) => Err(error),
-                    None => Ok(vec![format!("{} has its preferred leaders already", place(topic, *partition))]),
+                    None => Ok(vec![format!("{} is already led by the preferred replicas", place(topic, *partition))]),
                 },
                 n => {
-                    let led = format!("{n} of {} partitions of {topic} have a new leader", elections.len());
+                    let led =
+                        format!("elected a new leader for {n} of {} of {topic}", plural(elections.len(), "partition"));
                     Ok(std::iter::once(led).chain(refused.flat_map(|error| error.lines())).collect())
                 }
             }
@@ -242,8 +243,7 @@ async fn carry_out_on(hands: &Hands, act: &Act, plan: Option<Plan>) -> Result<Ve
         }
         (Act::Drain(broker), Some(Plan::Replicas(plan))) => {
             let file = undo::file("drain");
-            let back =
-                format!("the way back: {}", SuggestedCommand::new("partitions reassign apply").arg(file.display()));
+            let back = format!("to undo: {}", SuggestedCommand::new("partitions reassign apply").arg(file.display()));
             match apply::start(cluster, &plan, Order { throttle: Some(hands.throttle), undo: &file }).await {
                 Ok(throttle) => {
                     let mut lines = vec![format!("draining broker {broker}: {}", carry_out::sum(&plan)), back];
@@ -251,9 +251,11 @@ async fn carry_out_on(hands: &Hands, act: &Act, plan: Option<Plan>) -> Result<Ve
                     let watching = throttle.map(|throttle| hands.drains.watch(cluster, plan, throttle, file));
                     lines.push(match watching {
                         Some(Ok(())) => {
-                            format!("top removes the throttle at the end; if you quit before, run: {status}")
+                            format!(
+                                "top removes the throttle when the drain finishes; if you quit earlier, run: {status}"
+                            )
                         }
-                        _ => format!("to remove the throttle at the end, run: {status}"),
+                        _ => format!("to remove the throttle when the drain finishes, run: {status}"),
                     });
                     Ok(lines)
                 }
@@ -270,20 +272,22 @@ async fn carry_out_on(hands: &Hands, act: &Act, plan: Option<Plan>) -> Result<Ve
             let (stopped, cleared) = apply::cancel(cluster, only(partition).as_ref(), prior.as_ref()).await?;
             let names: Vec<String> = stopped.iter().map(name).collect();
             let said = match &names[..] {
-                [] => "Nothing is moving.".to_owned(),
-                [one] => format!("stopped the move of {one}"),
-                all => format!("stopped {} moves", all.len()),
+                [] => "No reassignments are in progress.".to_owned(),
+                [one] => format!("cancelled the reassignment of {one}"),
+                all => format!("cancelled {} reassignments", all.len()),
             };
             Ok(std::iter::once(said).chain(carry_out::words_of(&cleared)).collect())
         }
         (Act::ClearThrottles, _) => {
             hands.drains.stop();
             let (scope, silent) = throttle::release(cluster, &[], &[], false).await?;
-            let untold = rates::untold(&silent, "keeps the rate that it may have", "--clear");
+            let untold = rates::untold(&silent, "may still be throttled", "--clear");
             let untold = untold.flat_map(|(_, error)| error.lines());
             Ok(std::iter::once(rates::released(&scope, false)).chain(untold).collect())
         }
-        (Act::ResetOffsets(..) | Act::Drain(_), _) => Err(CliError::failed("nothing was planned, and nothing done")),
+        (Act::ResetOffsets(..) | Act::Drain(_), _) => {
+            Err(CliError::failed("the action has no plan, so nothing was changed"))
+        }
     }
 }
 
@@ -292,7 +296,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn every_command_that_is_shown_is_one() {
+    fn every_suggested_command_parses() {
         let reset = |to| Act::ResetOffsets("billing".into(), to);
         let acts = [
             Act::Elect("clicks".into(), None),

@@ -11,7 +11,7 @@ use logbus_ops::reassign::Plan;
 use logbus_ops::reassign::apply::{self, Throttle};
 use logbus_ops::reassign::prior_throttles::PriorThrottles;
 
-/// Follows the latest drain in the background, to adapt its throttle and to remove it at the end.
+/// Monitors the latest drain in the background, to adapt its throttle and remove it when the drain finishes.
 #[derive(Default)]
 pub(super) struct DrainWatcher {
     /// The drain's undo file, and a sender whose drop stops the thread.
@@ -19,7 +19,7 @@ pub(super) struct DrainWatcher {
 }
 
 impl DrainWatcher {
-    /// Starts following a drain.
+    /// Starts monitoring a drain.
     pub(super) fn watch(
         &self,
         cluster: &Cluster,
@@ -45,7 +45,7 @@ impl DrainWatcher {
         Ok(())
     }
 
-    /// Stops following, so that throttles that the user removes are not set again.
+    /// Stops monitoring, so that throttles that the user removes are not set again.
     pub(super) fn stop(&self) {
         self.current.lock().take();
     }

@@ -13,15 +13,15 @@ use logbus_client::read_text;
 use logbus_model::{ScramMechanism, text};
 use logbus_ops::scram::{self, Change, Credential};
 
-/// Give a user a password
+/// Create or update a user's SCRAM credential
 #[derive(Debug, clap::Args)]
 pub struct SetArgs {
-    /// The user
+    /// User name
     user: String,
-    /// How the password is used
+    /// SCRAM mechanism
     #[arg(short, long, value_enum, default_value = "sha-512")]
     mechanism: Mechanism,
-    /// What it shall cost to guess the password
+    /// Number of hash iterations; more make the password harder to guess
     #[arg(
         long,
         value_name = "N",
@@ -29,10 +29,10 @@ pub struct SetArgs {
         value_parser = clap::value_parser!(i32).range(ScramMechanism::MIN_ITERATIONS as i64..=ScramMechanism::MAX_ITERATIONS as i64)
     )]
     iterations: i32,
-    /// The file whose first line is the password; stdin without it
+    /// Read the password from the first line of this file [default: stdin]
     #[arg(long, value_name = "FILE")]
     password_file: Option<PathBuf>,
-    /// Show what would be set, change nothing
+    /// Show what would be set without changing anything
     #[arg(long)]
     dry_run: bool,
     #[command(flatten)]
@@ -41,15 +41,15 @@ pub struct SetArgs {
     output: Output,
 }
 
-/// Take a user's password away
+/// Delete a user's SCRAM credential
 #[derive(Debug, clap::Args)]
 pub struct DeleteArgs {
-    /// The user
+    /// User name
     user: String,
-    /// Which of the user's passwords
+    /// SCRAM mechanism of the credential to delete
     #[arg(short, long, value_enum, default_value = "sha-512")]
     mechanism: Mechanism,
-    /// Show what would be taken away, change nothing
+    /// Show what would be deleted without changing anything
     #[arg(long)]
     dry_run: bool,
     #[command(flatten)]
@@ -66,26 +66,26 @@ impl SetArgs {
         let mut actions = Actions::new(&self.output, "set", "credential", self.dry_run)?;
         if self.dry_run {
             let known = credentials(&self.connect, user)?.into_iter().find(|known| known.mechanism == name);
-            let now =
-                known.map_or("it has no password for that yet", |_| "the password that it has would count no more");
-            actions.did(user, &format!("{user} would log in with {name}; {now}"))?;
-            return actions.finish("leave out --dry-run to do it");
+            let now = known.map_or("the user does not have one yet", |_| "the current password would stop working");
+            actions.did(user, &format!("would set the {name} credential of user {user}; {now}"))?;
+            return actions.finish("leave out --dry-run to set it");
         }
         let change = Change::Set { mechanism, iterations: self.iterations, password: password.into_bytes() };
         let wanted = user.clone();
         self.connect.run(|cluster| async move { scram::alter(&cluster, &wanted, &[change]).await }).map_err(helped)?;
-        actions.did(user, &format!("{user} can log in with {name}"))?;
+        actions.did(user, &format!("set the {name} credential of user {user}"))?;
         actions.finish("")
     }
 
-    /// The first line of the file or of stdin; never a word of the command line, which others can read.
+    /// Reads the password from the first line of the file or stdin. It is never an argument, because other users can
+    /// read the command line.
     fn password(&self) -> Result<String, CliError> {
         let text = match &self.password_file {
             Some(path) => read_text(path).map_err(|e| CliError::file("read", path, &e))?,
             None => {
                 if std::io::stdin().is_terminal() {
                     note!(
-                        "the password, and Enter; it is shown while you type (--password-file reads it from a file):"
+                        "enter the password (it is visible as you type; use --password-file to read it from a file):"
                     );
                 }
                 let mut line = String::new();
@@ -95,7 +95,7 @@ impl SetArgs {
         };
         match text::lines(&text).next().unwrap_or_default() {
             "" => Err(CliError::usage("the password is empty")
-                .with_hint("write it to stdin, or to a file that --password-file names")),
+                .with_hint("pass the password on stdin, or in a file with --password-file")),
             password => Ok(password.to_owned()),
         }
     }
@@ -109,20 +109,24 @@ impl DeleteArgs {
         if self.dry_run {
             let known = credentials(&self.connect, user)?;
             if !known.iter().any(|credential| credential.mechanism == name) {
-                return Err(helped(CliError::failed(format!("{user} has no password for {name}"))));
+                return Err(helped(CliError::failed(format!("user {user} has no {name} credential"))));
             }
-            let left = if known.len() == 1 { "and could not log in any more" } else { "and keeps the other one" };
-            actions.did(user, &format!("{user} would no longer log in with {name}, {left}"))?;
-            return actions.finish("leave out --dry-run to do it");
+            let left = if known.len() == 1 {
+                "the user could no longer authenticate with SCRAM"
+            } else {
+                "the user keeps the other credential"
+            };
+            actions.did(user, &format!("would delete the {name} credential of user {user}; {left}"))?;
+            return actions.finish("leave out --dry-run to delete it");
         }
         let (wanted, change) = (user.clone(), Change::Delete(mechanism));
         self.connect.run(|cluster| async move { scram::alter(&cluster, &wanted, &[change]).await }).map_err(helped)?;
-        actions.did(user, &format!("{user} can no longer log in with {name}"))?;
+        actions.did(user, &format!("deleted the {name} credential of user {user}"))?;
         actions.finish("")
     }
 }
 
-/// The passwords that a user has; none of a user that there is not.
+/// Returns a user's credentials, or an empty list if the user does not exist.
 fn credentials(connect: &Connect, user: &str) -> Result<Vec<Credential>, CliError> {
     let wanted = [user.to_owned()];
     let users = connect.run(|cluster| async move { scram::describe(&cluster, &wanted).await })?;
@@ -131,5 +135,5 @@ fn credentials(connect: &Connect, user: &str) -> Result<Vec<Credential>, CliErro
 }
 
 fn helped(error: CliError) -> CliError {
-    if error.has_hint() { error } else { error.with_hint("`logbus users list` shows users and their mechanisms") }
+    if error.has_hint() { error } else { error.with_hint("run `logbus users list` to see users and their mechanisms") }
 }

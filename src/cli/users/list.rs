@@ -7,10 +7,10 @@ use crate::table::Table;
 use logbus_model::SortRows as _;
 use logbus_ops::scram;
 
-/// List users and their credentials
+/// List users and their SCRAM credentials
 #[derive(Debug, clap::Args)]
 pub struct Args {
-    /// Only these
+    /// Users to list [default: all]
     #[arg(value_name = "USER")]
     users: Vec<String>,
     #[command(flatten)]
@@ -37,8 +37,8 @@ impl Args {
         missing.dedup();
         let mut refused = missing.len();
         for name in missing {
-            CliError::failed(format!("{name} has no credentials"))
-                .with_hint("`logbus users list` shows the users there are")
+            CliError::failed(format!("user {name} has no SCRAM credentials"))
+                .with_hint("run `logbus users list` to see all users")
                 .print();
         }
         let mut rows = Vec::new();
@@ -53,7 +53,7 @@ impl Args {
         }
         rows.sort_rows_by(|a, b| a.user.cmp(&b.user));
         if rows.is_empty() && refused == 0 && self.output.is_table() {
-            note!("there are no users; `logbus users set-scram NAME` adds one");
+            note!("no users found; add one with `logbus users set-scram NAME`");
             return Ok(Exit::Done);
         }
         if !rows.is_empty() || !self.output.is_table() {
