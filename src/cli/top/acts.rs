@@ -154,7 +154,7 @@ async fn look_up(cluster: &Cluster, act: &Act, drain_rate: u64) -> Result<Found,
         Act::Drain(broker) => {
             let plan = drain::plan(cluster, *broker).await.map_err(OpsError::from)?;
             if plan.moves.is_empty() {
-                return Ok(Found { says: vec!["No replicas need to move.".to_owned()], table: None, plan: None });
+                return Ok(Found { says: vec!["No reassignment is needed.".to_owned()], table: None, plan: None });
             }
             let speed = format!("replication is throttled to {}/s per broker (top --throttle)", rate(drain_rate));
             let says = vec![carry_out::sum(&plan), speed];
@@ -163,7 +163,7 @@ async fn look_up(cluster: &Cluster, act: &Act, drain_rate: u64) -> Result<Found,
         Act::CancelMoves(partition) => {
             let moving = requests::moving(cluster, only(partition).as_ref()).await?;
             let says = match moving.len() {
-                0 => "No reassignments are in progress.".to_owned(),
+                0 => "No reassignment is in progress.".to_owned(),
                 1 => "would cancel 1 reassignment and keep the original replicas".to_owned(),
                 n => format!("would cancel {n} reassignments and keep the original replicas"),
             };
@@ -178,7 +178,7 @@ async fn look_up(cluster: &Cluster, act: &Act, drain_rate: u64) -> Result<Found,
         Act::ClearThrottles => {
             let (scope, silent) = throttle::release(cluster, &[], &[], true).await?;
             let is_set = scope != Limits::default();
-            let says = if is_set { rates::released(&scope, true) } else { "No throttles are set.".to_owned() };
+            let says = if is_set { rates::released(&scope, true) } else { "No throttle is set.".to_owned() };
             let untold = rates::untold(&silent, "did not report its throttle", "--clear");
             let says = std::iter::once(says).chain(untold.flat_map(|(_, error)| error.lines())).collect();
             Ok(Found { says, table: None, plan: is_set.then_some(Plan::AsOrdered) })
@@ -272,7 +272,7 @@ async fn carry_out_on(hands: &Hands, act: &Act, plan: Option<Plan>) -> Result<Ve
             let (stopped, cleared) = apply::cancel(cluster, only(partition).as_ref(), prior.as_ref()).await?;
             let names: Vec<String> = stopped.iter().map(name).collect();
             let said = match &names[..] {
-                [] => "No reassignments are in progress.".to_owned(),
+                [] => "No reassignment is in progress.".to_owned(),
                 [one] => format!("cancelled the reassignment of {one}"),
                 all => format!("cancelled {} reassignments", all.len()),
             };
