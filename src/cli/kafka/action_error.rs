@@ -1,4 +1,4 @@
-//! How the action of a tool ends when it does not end well.
+//! The error type of a tool's action.
 
 use std::io;
 
@@ -6,13 +6,13 @@ use crate::cluster::Failure;
 use crate::grammar::jopt::OptionError;
 use crate::grammar::usage::Stop;
 
-/// What Java's futures wrap a failure into.
+/// The exception that Java futures wrap a failure in.
 pub(crate) const EXECUTION: &str = "java.util.concurrent.ExecutionException";
-/// What the tools wrap that into in some places.
+/// The exception that some tools wrap [`EXECUTION`] in.
 pub(crate) const RUNTIME: &str = "java.lang.RuntimeException";
 
 pub(crate) enum ActionError {
-    /// The exception that reaches the tool's own handler.
+    /// An exception that the tool's own handler catches.
     Failed(Failure),
     Stop(Stop),
 }
@@ -29,14 +29,14 @@ impl From<io::Error> for ActionError {
     }
 }
 
-/// An option that is read where the tool catches everything: a value that is none ends it as a refusal does.
+/// For options that are read inside the tool's catch-all handler, where an invalid value fails like any other error.
 impl From<OptionError> for ActionError {
     fn from(error: OptionError) -> ActionError {
         Failure::of(&format!("joptsimple.{}", error.exception()), error.to_string()).into()
     }
 }
 
-/// What makes no sense is told with the table of options.
+/// Returns a usage error, which is printed with the option table.
 pub(crate) fn misused(message: impl Into<String>) -> ActionError {
     ActionError::Stop(Stop::Usage(message.into()))
 }

@@ -1,10 +1,10 @@
-//! What a Kafka-named tool came to, beside the text that it prints: rows for `LOGBUS_OUTPUT=json`, and the exit code that
-//! tells the truth for `LOGBUS_STRICT=1`. Neither touches the command line; `docs/kafka-tools.md` describes both.
+//! The structured result of a Kafka-named tool: rows for `LOGBUS_OUTPUT=json`, and an accurate exit code for
+//! `LOGBUS_STRICT=1`. Neither changes the command line. See `docs/kafka-tools.md`.
 //!
-//! A tool prints as Kafka's does, and tells here what it found ([`row`]), did ([`did`]) and missed ([`missing`]). What a
-//! cluster refuses is told by [`crate::cluster::Failure`], what is wrong with the command line by the parsers. Nothing
-//! is kept while no tool runs, so that code shared with native commands may tell, too.
-//! The parsers tell it of wrong words, and it reads how a tool stopped.
+//! A tool prints the same text as Kafka's, and also reports here what it found ([`row`]), changed ([`action_done`]) or
+//! could not find ([`missing`]). [`crate::cluster::Failure`] reports cluster errors, and the parsers report usage
+//! errors. The exit code also depends on how the tool stopped. Nothing is recorded unless a tool is running, so code
+//! that is shared with native commands can call these functions too.
 
 use std::cell::RefCell;
 use std::fmt::Display;
@@ -17,23 +17,23 @@ use crate::Tool;
 use crate::grammar::usage::Stop;
 use logbus_cli_common::Exit;
 
-/// The version of every document; raised when a field changes its meaning or goes away.
+/// Schema version of every document. Incremented when a field is removed or changes its meaning.
 const SCHEMA: u32 = 1;
-/// The kind of what changes were made, and refused.
+/// The document kind that lists successful and failed changes.
 pub const ACTIONS: &str = "actions";
-/// What a JVM ends with on SIGINT.
+/// Exit code of a JVM on SIGINT.
 pub(super) const INTERRUPTED: u8 = 130;
-/// What a JVM ends with on SIGTERM.
+/// Exit code of a JVM on SIGTERM.
 pub(super) const TERMINATED: u8 = 143;
-/// The kind of an answer that is text: its lines.
+/// The document kind that holds the lines of plain text output.
 pub const TEXT: &str = "text";
 
-/// How a tool is to answer.
+/// Output format and exit code mode of a tool.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) struct Mode {
-    /// As JSON.
+    /// Whether to print JSON.
     pub(super) json: bool,
-    /// With the exit codes of native commands.
+    /// Whether to use the exit codes of native commands.
     pub(super) strict: bool,
 }
 
@@ -58,16 +58,16 @@ impl Mode {
         Ok(Mode { json, strict })
     }
 
-    /// Whether the tool answers otherwise than Kafka's does.
+    /// Returns whether the output or exit code differs from that of Kafka's tool.
     pub(super) const fn is_ours(self) -> bool {
         self.json || self.strict
     }
 }
 
-/// Something that went wrong on the way.
+/// An error that occurred while the tool ran.
 #[derive(Clone, Debug, Serialize)]
 struct ReportedError {
-    /// Java's class for it; empty if there is none.
+    /// The Java exception class, or empty if there is none.
     exception: String,
     message: String,
 }
@@ -79,7 +79,7 @@ struct Told {
     kind: Option<&'static str>,
     rows: Vec<Value>,
     whole: Option<Value>,
-    /// What was found or done.
+    /// Number of items found or changed successfully.
     good: usize,
     troubles: Vec<ReportedError>,
     unreachable: bool,
@@ -95,17 +95,17 @@ thread_local! {
     static TOLD: RefCell<Told> = RefCell::default();
 }
 
-/// Does something with what was told so far, if a tool runs that is to answer otherwise than Kafka's.
+/// Calls `with` on the state of the running tool. Does nothing unless JSON or strict mode is on.
 fn told<T: Default>(with: impl FnOnce(&mut Told) -> T) -> T {
     TOLD.with_borrow_mut(|told| if told.mode.is_ours() { with(told) } else { T::default() })
 }
 
-/// Begins to listen to a tool.
+/// Starts recording the results of `tool`.
 pub(super) fn begin(tool: &'static Tool, mode: Mode) {
     TOLD.set(Told { mode, tool: Some(tool), ..Told::default() });
 }
 
-/// Whether the answer is to be JSON.
+/// Returns whether the output format is JSON.
 pub fn is_json() -> bool {
     told(|told| told.mode.json)
 }
@@ -128,7 +128,7 @@ impl Told {
         }
     }
 
-    /// Writes one line at once; a reader that has gone away is not told again.
+    /// Writes one line without waiting for the tool to end. A write error marks stdout as closed.
     fn line(&mut self, value: &dyn Display) {
         let out = self.lines.get_or_insert_with(|| BufWriter::with_capacity(64 << 10, io::stdout()));
         if writeln!(out, "{value}").is_err() {
@@ -136,12 +136,12 @@ impl Told {
         }
     }
 
-    /// The exit code of `docs/exit-codes.md` for a tool that ended with `code`.
+    /// Returns the exit code that `docs/exit-codes.md` specifies for a tool that exited with `code`.
     fn truth(&self, code: u8, stop: Option<&Stop>) -> Exit {
         let offline = self.tool.is_some_and(|tool| tool.offline);
         let wrong_words = match stop {
             Some(Stop::Usage(_)) => true,
-            // What is refused before anything was asked of anybody is the command line.
+            // A failure before the first request is a usage error.
             Some(Stop::Failure(_)) => self.troubles.is_empty() && !self.asked && !offline,
             _ => false,
         };
@@ -151,7 +151,7 @@ impl Told {
         if self.usage || wrong_words {
             return Exit::Usage;
         }
-        // A tool that runs until it is told to stop has done all that it was asked.
+        // A signal is the normal way to stop a long-running tool.
         let well = matches!(code, 0 | INTERRUPTED | TERMINATED);
         match (self.troubles.is_empty(), self.good) {
             (true, _) if self.fails.is_some() => Exit::ConditionFails,
@@ -163,12 +163,12 @@ impl Told {
     }
 }
 
-/// What kind of rows the answer has: an empty list is an answer, too.
+/// Sets the document kind, so that a result with no rows is printed as an empty list.
 pub fn of(kind: &'static str) {
     told(|told| told.of_kind(kind));
 }
 
-/// A row of the answer.
+/// Reports one row.
 pub fn row<T: Serialize>(kind: &'static str, data: impl FnOnce() -> T) {
     told(|told| {
         told.good += 1;
@@ -178,19 +178,19 @@ pub fn row<T: Serialize>(kind: &'static str, data: impl FnOnce() -> T) {
     });
 }
 
-/// Rows of the answer, perhaps none.
+/// Reports zero or more rows.
 pub fn rows<T: Serialize>(kind: &'static str, all: impl IntoIterator<Item = T>) {
     of(kind);
     all.into_iter().for_each(|one| row(kind, || one));
 }
 
-/// A row that counts as something done only where that is so.
+/// Reports a row that counts as a success only if `good` is true.
 pub fn count<T: Serialize>(kind: &'static str, data: T, good: bool) {
     row(kind, || data);
     told(|told| told.good -= usize::from(!good));
 }
 
-/// An answer that is one thing.
+/// Reports a result that is a single value rather than a list of rows.
 pub fn whole<T: Serialize>(kind: &'static str, data: impl FnOnce() -> T) {
     told(|told| {
         told.good += 1;
@@ -201,12 +201,12 @@ pub fn whole<T: Serialize>(kind: &'static str, data: impl FnOnce() -> T) {
     });
 }
 
-/// Whether the reader of the lines has gone away.
+/// Returns whether the reader has closed stdout.
 pub fn is_unread() -> bool {
     told(|told| told.gone)
 }
 
-/// A line of a stream, in a form of its own.
+/// Reports one line of streaming output, without the usual envelope.
 pub fn line(data: impl FnOnce() -> Value) {
     told(|told| {
         told.good += 1;
@@ -216,7 +216,7 @@ pub fn line(data: impl FnOnce() -> Value) {
     });
 }
 
-/// A line that is JSON already, for a reader that waits for it; a reader that has gone away is an error.
+/// Writes and flushes a line that is already JSON. Fails if the reader has closed stdout.
 pub(super) fn event(text: &str) -> io::Result<()> {
     told(|told| {
         if told.mode.json {
@@ -231,12 +231,12 @@ pub(super) fn event(text: &str) -> io::Result<()> {
     if is_unread() { Err(io::ErrorKind::BrokenPipe.into()) } else { Ok(()) }
 }
 
-/// Something that was found or done, and has its line elsewhere.
+/// Counts a success whose output is written elsewhere.
 pub(super) fn good() {
     told(|told| told.good += 1);
 }
 
-/// Lets the reader have the lines so far.
+/// Flushes the buffered lines.
 pub fn flush() {
     told(|told| {
         if let Some(lines) = &mut told.lines {
@@ -245,12 +245,12 @@ pub fn flush() {
     });
 }
 
-/// Something that was done to a thing, `create` a `topic`.
+/// Reports a successful action on a resource, such as `create` on a `topic`.
 pub fn did(action: &str, resource: &str, name: impl Display) {
     did_with(action, resource, name, Map::new());
 }
 
-/// The same with what else there is to say.
+/// Like [`action_done`], with additional fields.
 pub fn did_with(action: &str, resource: &str, name: impl Display, more: Map<String, Value>) {
     row(ACTIONS, || {
         let mut data = json!({"action": action, "resource": resource, "name": name.to_string(), "done": true});
@@ -261,7 +261,7 @@ pub fn did_with(action: &str, resource: &str, name: impl Display, more: Map<Stri
     });
 }
 
-/// Something that was to be done and was refused. The refusal is a trouble as well.
+/// Reports a failed action, and records it as an error.
 pub fn refused(action: &str, resource: &str, name: impl Display, why: impl Display) {
     told(|told| {
         let (name, why) = (name.to_string(), why.to_string());
@@ -275,7 +275,7 @@ pub fn refused(action: &str, resource: &str, name: impl Display, why: impl Displ
     });
 }
 
-/// An outcome of either kind.
+/// Reports an action as successful or failed, depending on `result`.
 pub fn outcome<E: Display>(action: &str, resource: &str, name: impl Display, result: Result<(), E>) {
     match result {
         Ok(()) => did(action, resource, name),
@@ -283,68 +283,68 @@ pub fn outcome<E: Display>(action: &str, resource: &str, name: impl Display, res
     }
 }
 
-/// What was asked about is not there, which Kafka's tools often pass over.
+/// Records that a requested resource does not exist. Kafka's tools often ignore this.
 pub fn missing(what: impl Display) {
     trouble("", &what.to_string());
 }
 
-/// Something went wrong.
+/// Records an error.
 pub(super) fn trouble(exception: &str, message: &str) {
     told(|told| told.troubles.push(ReportedError { exception: exception.to_owned(), message: message.to_owned() }));
 }
 
-/// The cluster was not reached, or did not answer.
+/// Records that the cluster was unreachable or did not respond.
 pub(super) fn unreachable() {
     told(|told| told.unreachable = true);
 }
 
-/// The condition that was asked about does not hold.
+/// Records that the condition being checked is not met.
 pub fn fails(why: impl Display) {
     told(|told| {
         told.fails.get_or_insert_with(|| why.to_string());
     });
 }
 
-/// The command line makes no sense.
+/// Records a usage error.
 pub(super) fn usage() {
     told(|told| told.usage = true);
 }
 
-/// The help was asked for, and given.
+/// Records that the help was requested and printed.
 pub(super) fn helped() {
     told(|told| told.helped = true);
 }
 
-/// From here on the tool does what it was asked.
+/// Records that the tool has started its work, so that later failures are not usage errors.
 pub(super) fn asked() {
     told(|told| told.asked = true);
 }
 
-/// The exit code: Kafka's, or the truth where that is wanted.
+/// Returns Kafka's exit code, or the native exit code in strict mode.
 pub(super) fn code(code: u8, stop: Option<&Stop>) -> u8 {
     TOLD.with_borrow(|told| if told.mode.strict { told.truth(code, stop) as u8 } else { code })
 }
 
-/// Whether the tool gives a document a line, while it runs.
+/// Returns whether the tool streams one document per line.
 pub(super) fn is_lines() -> bool {
     told(|told| told.tool.is_some_and(|tool| tool.lines))
 }
 
-/// Whether the help was asked for.
+/// Returns whether the help was requested.
 pub(super) fn is_help() -> bool {
     told(|told| told.helped)
 }
 
-/// What is to be printed of an answer as JSON.
+/// The JSON output of a tool.
 #[derive(Debug, Default, PartialEq)]
 pub(super) struct Printed {
-    /// The document for stdout; none when there is no answer.
+    /// The document for stdout, if there is a result.
     pub(super) answer: Option<Value>,
-    /// The object for stderr; none when all went well.
+    /// The error object for stderr, or `None` on success.
     pub(super) error: Option<Value>,
 }
 
-/// Gathers the answer of a tool that ended with `code`; `out` and `err` are what it printed.
+/// Builds the JSON output of a tool that exited with `code` after printing `out` and `err`.
 pub(super) fn gather(code: u8, stop: Option<&Stop>, out: &str, err: &str) -> Printed {
     TOLD.with_borrow_mut(|told| {
         let truth = told.truth(code, stop);
@@ -412,14 +412,14 @@ mod tests {
     }
 
     #[test]
-    fn the_variables_are_read_strictly() {
+    fn rejects_invalid_environment_variables() {
         assert_eq!(Mode::of("", ""), Ok(Mode::default()));
         assert_eq!(Mode::of("json", "1"), Ok(JSON));
         assert!(Mode::of("xml", "").is_err() && Mode::of("", "yes").is_err());
     }
 
     #[test]
-    fn a_failure_that_kafkas_tool_passes_over_is_told() {
+    fn reports_failures_that_kafka_tools_ignore() {
         after("kafka-consumer-groups", || missing("Consumer group 'g' does not exist."));
         assert_eq!(truth(0, None), 1);
         after("kafka-consumer-groups", || {
@@ -439,7 +439,7 @@ mod tests {
     }
 
     #[test]
-    fn to_be_told_to_stop_is_no_failure_but_what_went_wrong_before_is() {
+    fn signal_is_not_a_failure_but_earlier_errors_are() {
         after("kafka-verifiable-producer", good);
         assert_eq!(truth(TERMINATED, Some(Stop::Exit(TERMINATED))), 0);
         after("kafka-verifiable-producer", || {
@@ -450,7 +450,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_wrong_with_the_words_is_told_from_what_is_wrong_with_the_cluster() {
+    fn distinguishes_usage_errors_from_other_failures() {
         after("kafka-topics", || ());
         assert_eq!(truth(1, Some(Stop::Usage("two actions".into()))), 2);
         after("kafka-topics", || ());
@@ -464,7 +464,7 @@ mod tests {
     }
 
     #[test]
-    fn an_answer_is_one_document_and_an_error_one_object() {
+    fn prints_one_document_and_one_error_object() {
         after("kafka-topics", || {
             did("create", "topic", "a");
             refused("create", "topic", "b", "it exists");
@@ -483,7 +483,7 @@ mod tests {
     }
 
     #[test]
-    fn a_tool_that_tells_nothing_answers_with_its_lines() {
+    fn falls_back_to_text_lines_when_nothing_is_reported() {
         after("zookeeper-shell", || ());
         let printed = gather(0, None, "Connecting\n[a, b]\n", "");
         assert_eq!(printed.answer, Some(json!({"schema": 1, "kind": "text", "data": ["Connecting", "[a, b]"]})));
@@ -491,9 +491,9 @@ mod tests {
     }
 
     #[test]
-    fn nothing_is_kept_for_who_answers_as_kafka_does() {
+    fn records_nothing_in_default_mode() {
         begin(crate::find("kafka-topics").unwrap(), Mode::default());
-        row("topics", || -> Value { unreachable!("nobody asked for it") });
+        row("topics", || -> Value { unreachable!("rows must not be built in default mode") });
         missing("x");
         assert_eq!((super::code(0, None), is_json()), (0, false));
     }

@@ -1,4 +1,4 @@
-//! What the tools that speak to a cluster share: connecting as a Java client would, and naming failures as it does.
+//! Shared code for tools that connect to a cluster: client setup and error messages that match the Java client.
 
 pub mod admin;
 pub mod broker_api_versions;
@@ -28,42 +28,43 @@ use logbus_ops::evidence::Evidence;
 use logbus_ops::{OpsError, Refusal};
 use logbus_wire::api::ApiKey;
 
-/// What Java's share consumer says to brokers that have no share groups.
+/// The Java share consumer's error for brokers that do not support share groups.
 const NO_SHARE_GROUPS: &str = "The cluster does not support the share group protocol using ShareGroupHeartbeat API version 1 or later. This version of the API was introduced in Apache Kafka v4.1.";
 
-/// What Java's consumer says to brokers that do not share partitions out themselves.
+/// The Java consumer's error for brokers that do not support the consumer group protocol.
 const NO_CONSUMER_PROTOCOL: &str = "The cluster does not support the new CONSUMER group protocol. Set group.protocol=classic on the consumer configs to revert to the CLASSIC protocol until the cluster is upgraded.";
 
-/// Why an operation failed: the Java exception and its message.
+/// A failed operation, as a Java exception and its message.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Failure {
-    /// The full class name.
+    /// The fully qualified class name.
     pub exception: String,
     /// `getMessage()`.
     pub message: String,
 }
 
 impl std::fmt::Display for Failure {
-    /// As `Throwable.toString` has it.
+    /// Formats the failure like `Throwable.toString`.
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         write!(f, "{}: {}", self.exception, self.message)
     }
 }
 
 impl Failure {
-    /// A failure of a class of Java's or of a tool's own.
+    /// Creates a failure with the given exception class, and records it as an error.
     pub fn of(exception: &str, message: impl Into<String>) -> Failure {
         let message = message.into();
         answer::trouble(exception, &message);
         Failure { exception: exception.to_owned(), message }
     }
 
-    /// This failure inside an exception of another class, whose message it becomes; that is no trouble of its own.
+    /// Wraps this failure in another exception, as that exception's message. Does not record a second error.
     pub fn inside(&self, exception: &str) -> Failure {
         Failure { exception: exception.to_owned(), message: self.to_string() }
     }
 
-    /// Java's listings ask every broker, and cannot learn of them; `request` is what the brokers would have been sent.
+    /// Creates the failure of a Java list call that cannot find the brokers. `request` names the request that it would
+    /// have sent to each of them.
     pub fn without_brokers(error: &OpsError, request: &str) -> Failure {
         if matches!(error, OpsError::Client(error) if error.is_unreachable()) {
             answer::unreachable();
@@ -71,23 +72,23 @@ impl Failure {
         Failure::of("org.apache.kafka.common.KafkaException", format!("Failed to find brokers to send {request}"))
     }
 
-    /// An error of the protocol.
+    /// Creates the failure for a protocol error code.
     pub fn of_code(code: ErrorCode, message: Option<&str>) -> Failure {
         let message = message.unwrap_or(code.message());
         Failure::of(&format!("org.apache.kafka.common.errors.{}", code.exception()), message)
     }
 
-    /// Turns an operation's error into the one that the Java admin client would raise; `call` is its name for the request.
+    /// Converts `error` to the exception that the Java admin client would throw. `call` is Java's name for the request.
     pub fn of_error(error: &OpsError, call: &str) -> Failure {
         const TIMEOUT: &str = "org.apache.kafka.common.errors.TimeoutException";
         match error {
-            // Brokers send no words of their own for it, and the client's are not Java's.
+            // Brokers send no message for this error, and our client's message differs from Java's.
             OpsError::Client(ClientError::Refused { code: code @ ErrorCode::UnknownTopicOrPartition, .. }) => {
                 Failure::of_code(*code, None)
             }
             OpsError::Client(error) if is_awaited(error) => {
                 let now = millis();
-                // Java counts its tries, which are thousands where it does not pause between them.
+                // Java prints the real number of attempts, which is in the thousands when it retries without backoff.
                 let text = format!(
                     "Call(callName={call}, deadlineMs={now}, tries=1, nextAllowedTryMs={now}) timed out at {now} after 1 attempt(s)"
                 );
@@ -110,7 +111,7 @@ impl Failure {
             OpsError::Client(ClientError::Tls { failure, .. }) => {
                 const SSL: &str = "org.apache.kafka.common.errors.SslAuthenticationException";
                 let message = match failure {
-                    // TLS 1.3 lets the client finish before the broker has judged its certificate.
+                    // In TLS 1.3 the client finishes the handshake before the broker has verified its certificate.
                     TlsFailure::Refused(_) => "Failed to process post-handshake messages",
                     _ => "SSL handshake failed",
                 };
@@ -133,7 +134,7 @@ impl Failure {
     }
 }
 
-/// Whether a coordinator is missing, for which Java's clients ask until their time is up.
+/// Returns whether the coordinator is unavailable. Java clients retry these errors until they time out.
 pub fn is_awaited(error: &ClientError) -> bool {
     matches!(
         error.code(),
@@ -141,7 +142,7 @@ pub fn is_awaited(error: &ClientError) -> bool {
     )
 }
 
-/// `DescribeCluster` as a Java constant: `DESCRIBE_CLUSTER`.
+/// Converts a name such as `DescribeCluster` to a Java constant: `DESCRIBE_CLUSTER`.
 fn screaming(name: &str) -> String {
     let mut out = String::new();
     for c in name.chars() {
@@ -154,7 +155,8 @@ fn screaming(name: &str) -> String {
 }
 
 impl Failure {
-    /// Settings of which no client can be made; `made` is what Java says to those of security, with the reason below.
+    /// Creates the failure for an invalid client config. For security errors, `context` is Java's message and the cause
+    /// follows on the next line.
     pub fn of_settings(error: &ClientError, made: &str) -> Failure {
         const KAFKA: &str = "org.apache.kafka.common.KafkaException";
         match error {
@@ -205,10 +207,10 @@ impl From<Refusal> for Failure {
     }
 }
 
-/// The handle for `--bootstrap-server` and `--command-config`; nothing is connected yet.
+/// Creates a cluster handle from `--bootstrap-server` and `--command-config`, without connecting.
 ///
 /// # Errors
-/// What the Java client would say to such a list or file.
+/// Fails like the Java client if the server list or the file is invalid.
 pub fn connect(options: &Options) -> Result<Cluster, Failure> {
     let value = |name: &str| {
         options
@@ -223,11 +225,11 @@ pub fn connect(options: &Options) -> Result<Cluster, Failure> {
     Ok(Cluster::new(client_config(value("bootstrap-server")?.as_deref(), &properties)?))
 }
 
-/// Whether everybody answered for what a tool has just told. Kafka's tools print what one broker believes; who is missing is
-/// named on stderr, and the tool does not end with 0.
+/// Checks that every node responded, after a tool has printed its result. Kafka's tools print one broker's view of the
+/// cluster; this warns on stderr about each missing response and makes the exit code nonzero.
 ///
 /// # Errors
-/// [`Stop::Exit`] when somebody did not answer.
+/// Returns [`Stop::Exit`] if a node did not respond.
 pub async fn vouch(cluster: &Cluster, streams: &mut Streams<'_>) -> Result<(), Stop> {
     let missing = match Evidence::gather(cluster).await {
         Ok(evidence) => evidence.missing.iter().map(ToString::to_string).collect(),
@@ -244,7 +246,7 @@ pub async fn vouch(cluster: &Cluster, streams: &mut Streams<'_>) -> Result<(), S
     Err(Stop::Exit(1))
 }
 
-/// The topics that a consumer reads that subscribes to a pattern (`Consumer.subscribe(Pattern)`).
+/// Returns the topics that match a pattern subscription (`Consumer.subscribe(Pattern)`).
 pub async fn subscribed(
     cluster: &Cluster,
     pattern: &JavaRegex,
@@ -258,10 +260,10 @@ pub async fn subscribed(
     Ok(read.map(|(name, _)| name).collect())
 }
 
-/// The settings of a client for a bootstrap list and a file's properties.
+/// Builds a client config from a bootstrap server list and properties.
 ///
 /// # Errors
-/// What the Java client would say to them.
+/// Fails like the Java client if either is invalid.
 pub fn client_config(list: Option<&str>, properties: &Properties) -> Result<ClientConfig, Failure> {
     const MADE: &str = "Failed to create new KafkaAdminClient";
     if list.is_some_and(|list| parse_bootstrap(list).is_err()) {
@@ -272,11 +274,11 @@ pub fn client_config(list: Option<&str>, properties: &Properties) -> Result<Clie
 
 const UNRESOLVABLE: &str = "No resolvable bootstrap urls given in bootstrap.servers";
 
-/// The settings of a client whose bootstrap servers have addresses. Java looks when a client is made
-/// (`ClientUtils.parseAndValidateAddresses`): it warns of each name without one, and makes none when no name has one.
+/// Builds a client config and checks that its bootstrap servers resolve. Java checks this when it creates a client
+/// (`ClientUtils.parseAndValidateAddresses`): it warns about each name that does not resolve, and fails if none does.
 ///
 /// # Errors
-/// Settings of which no client can be made.
+/// Fails if the config is invalid or no server resolves.
 pub fn resolved(list: Option<&str>, properties: &Properties) -> Result<ClientConfig, ClientError> {
     let config = ClientConfig::from_properties(list, properties)?;
     let begun = Instant::now();
@@ -295,11 +297,10 @@ pub fn resolved(list: Option<&str>, properties: &Properties) -> Result<ClientCon
     Ok(config)
 }
 
-/// What is said of a client that waited for its servers to get addresses (KIP-909).
-/// How the client's words begin when no server got an address in time.
+/// Start of the error message for bootstrap servers that did not resolve within the timeout (KIP-909).
 pub const STILL_UNRESOLVED: &str = "Failed to resolve bootstrap servers after";
 
-/// Whether any server has an address; those without are warned of.
+/// Returns whether any server resolves, and warns about each one that does not.
 fn has_address(servers: &[String]) -> bool {
     let mut reachable = false;
     for server in servers {
@@ -312,31 +313,31 @@ fn has_address(servers: &[String]) -> bool {
             "Couldn't resolve server {server} from bootstrap.servers as DNS resolution failed for {host} \
              (org.apache.kafka.clients.ClientUtils)"
         );
-        // A closed standard error is no reason to stop.
+        // Continue even if stderr is closed.
         let _ = log4j("WARN", warning, &mut io::stderr());
     }
     reachable
 }
 
-/// Reads the properties file of a client, and warns of settings that no client knows.
+/// Loads a client properties file, and warns about unknown configs.
 ///
 /// # Errors
-/// As Java names a file that is not there.
+/// Fails with Java's exception if the file is missing or unreadable.
 pub fn load(file: &str) -> Result<Properties, Failure> {
     let properties = properties_of(file)?;
     // Some tools report only that they failed to construct a client, so the cause is logged here.
     let unresolved = properties.resolved().err().map(|error| error.to_string());
     for remark in properties.remarks().into_iter().chain(unresolved) {
-        // A closed standard error is no reason to stop.
+        // Continue even if stderr is closed.
         let _ = log4j("WARN", format!("{file}: {remark}"), &mut io::stderr());
     }
     Ok(properties.partly_resolved())
 }
 
-/// Reads a properties file that is not the client's.
+/// Loads a properties file that is not a client config.
 ///
 /// # Errors
-/// As [`load`].
+/// See [`load`].
 pub fn properties_of(file: &str) -> Result<Properties, Failure> {
     if !Path::new(file).exists() {
         return Err(Failure::of("java.nio.file.NoSuchFileException", file));
@@ -345,24 +346,25 @@ pub fn properties_of(file: &str) -> Result<Properties, Failure> {
     Properties::load(Path::new(file)).map_err(unread)
 }
 
-/// What the tools say of a file that they cannot read; the cause too, where it is how the file was saved.
+/// Returns the error message for an unreadable file. Includes the cause if it is the file's encoding.
 pub fn unread(file: &str, error: &io::Error) -> String {
     let cause = how_to_save(error).map(|_| format!(": {}", reason(error))).unwrap_or_default();
     format!("Unable to read file {file}{cause}")
 }
 
-/// Settings of a reader or formatter: every blank of a separator counts, which those of a client do without.
+/// Properties of a line reader or formatter. Unlike client configs, values are not trimmed, because whitespace matters
+/// in a separator.
 pub type Settings = BTreeMap<String, String>;
 
-/// Reads such settings from a file.
+/// Loads [`Settings`] from a file.
 ///
 /// # Errors
-/// As [`load`].
+/// See [`load`].
 pub fn settings_of(file: &str) -> Result<Settings, Failure> {
     Ok(properties_of(file)?.iter().map(|(key, value)| (key.to_owned(), value.to_owned())).collect())
 }
 
-/// Runs a tool's requests to their end.
+/// Runs a tool's async work to completion.
 pub fn block_on<T>(work: impl Future<Output = Result<T, Stop>>) -> Result<T, Stop> {
     answer::asked();
     run_future(work)?
@@ -373,7 +375,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_client_may_wait_for_its_servers_to_get_addresses() {
+    fn waits_for_bootstrap_servers_to_resolve() {
         let mut properties = Properties::default();
         properties.set("bootstrap.resolve.timeout.ms", "1");
         assert!(client_config(Some("127.0.0.1:1"), &properties).is_ok());
@@ -383,7 +385,7 @@ mod tests {
     }
 
     #[test]
-    fn a_request_that_the_broker_does_not_know_is_named_as_java_names_it() {
+    fn unsupported_request_error_matches_java() {
         let unsupported = |detail: &str| {
             let error =
                 ClientError::Unsupported { broker: "b:1".into(), api: ApiKey::DescribeAcls, detail: detail.into() };

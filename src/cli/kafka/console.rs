@@ -1,4 +1,4 @@
-//! Records in and out by hand.
+//! The console producer and consumers.
 
 pub mod consumer;
 pub(super) mod formatter;

@@ -1,4 +1,4 @@
-//! How Java reads the command lines of these tools.
+//! Command-line parsers that behave like the Java libraries that Kafka's tools use.
 
 pub mod argparse;
 pub mod commands;

@@ -1,4 +1,4 @@
-//! Groups of every kind.
+//! Tools for consumer, share and streams groups.
 
 pub mod consumer;
 pub(super) mod consumer_text;

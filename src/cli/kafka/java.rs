@@ -1,4 +1,4 @@
-//! Habits of the Java runtime that reach the tools' output.
+//! Java runtime behavior that affects the output of the tools.
 
 pub(super) mod date_format;
 pub(super) mod datetime;
@@ -11,7 +11,7 @@ use logbus_java_regex::JavaRegex;
 use logbus_model::{SortRows as _, java_string_hash};
 use logbus_ops::quotas::Quotas;
 
-/// Reads the answer to a question that was printed; `None` at the end of the input.
+/// Flushes a prompt and reads one line from stdin. Returns `None` at end of input.
 pub fn ask(out: &mut dyn Write) -> io::Result<Option<String>> {
     out.flush()?;
     let mut line = String::new();
@@ -19,18 +19,18 @@ pub fn ask(out: &mut dyn Write) -> io::Result<Option<String>> {
     Ok((read > 0).then(|| line.trim_end_matches(['\r', '\n']).to_owned()))
 }
 
-/// Puts items into the order in which a `java.util.HashMap` keyed by text yields them, given insertion order.
+/// Sorts items from insertion order into the iteration order of a `java.util.HashMap` with string keys.
 pub fn hash_map_order<T>(items: &mut [T], key: impl Fn(&T) -> &str) {
     by_bucket(items, 16, key);
 }
 
-/// The same for a map that was made for as many items as there are.
+/// Like [`hash_map_order`], for a map whose initial capacity is the number of items.
 pub fn hash_map_order_sized<T>(items: &mut [T], key: impl Fn(&T) -> &str) {
     let buckets = u32::try_from(items.len()).unwrap_or(1 << 30).max(1).next_power_of_two();
     by_bucket(items, buckets, key);
 }
 
-/// The same for a map that was begun as a copy of `copied` items of another (`HashMap(Map)`).
+/// Like [`hash_map_order`], for a map that started as a copy of a map with `copied` items (`HashMap(Map)`).
 pub fn hash_map_order_copied<T>(items: &mut [T], copied: usize, key: impl Fn(&T) -> &str) {
     if copied == 0 {
         return hash_map_order(items, key);
@@ -39,12 +39,12 @@ pub fn hash_map_order_copied<T>(items: &mut [T], copied: usize, key: impl Fn(&T)
     by_bucket(items, room.next_power_of_two(), key);
 }
 
-/// The same for a set of numbers.
+/// Like [`hash_map_order`], for a set of integers.
 pub fn number_set_order(items: &mut [i32]) {
     by_hash(items, 16, |number| *number);
 }
 
-/// The same for a map keyed by numbers of 64 bits.
+/// Like [`hash_map_order`], for `Long` keys.
 pub fn hash_map_order_of_longs<T>(items: &mut [T], key: impl Fn(&T) -> i64) {
     by_hash(items, 16, |item| {
         let key = key(item);
@@ -52,12 +52,12 @@ pub fn hash_map_order_of_longs<T>(items: &mut [T], key: impl Fn(&T) -> i64) {
     });
 }
 
-/// The same for a map keyed by Kafka's `TopicPartition`.
+/// Like [`hash_map_order`], for `TopicPartition` keys.
 pub fn partition_map_order<T>(items: &mut [T], key: impl Fn(&T) -> &At) {
     by_hash(items, 16, |item| partition_hash(key(item)));
 }
 
-/// The same for one that was made for as many items as there are.
+/// Like [`partition_map_order`], for a map whose initial capacity is the number of items.
 pub fn partition_map_order_sized<T>(items: &mut [T], key: impl Fn(&T) -> &At) {
     let buckets = u32::try_from(items.len()).unwrap_or(1 << 30).max(1).next_power_of_two();
     by_hash(items, buckets, |item| partition_hash(key(item)));
@@ -68,7 +68,7 @@ fn partition_hash((topic, partition): &At) -> i32 {
     31i32.wrapping_add(*partition).wrapping_mul(31).wrapping_add(java_string_hash(topic))
 }
 
-/// The same for a map keyed by Kafka's `ClientQuotaEntity`, made for as many items as there are.
+/// Like [`hash_map_order_sized`], for `ClientQuotaEntity` keys.
 pub fn quota_map_order(items: &mut [Quotas]) {
     let buckets = u32::try_from(items.len()).unwrap_or(1 << 30).max(1).next_power_of_two();
     by_hash(items, buckets, |quotas| {
@@ -84,7 +84,7 @@ fn by_bucket<T>(items: &mut [T], buckets: u32, key: impl Fn(&T) -> &str) {
 }
 
 fn by_hash<T>(items: &mut [T], mut buckets: u32, hash: impl Fn(&T) -> i32) {
-    // A map grows when it is fuller than three quarters.
+    // The map grows when its load factor exceeds 0.75.
     while items.len() as u64 * 4 > u64::from(buckets) * 3 {
         buckets *= 2;
     }
@@ -94,29 +94,29 @@ fn by_hash<T>(items: &mut [T], mut buckets: u32, hash: impl Fn(&T) -> i32) {
     });
 }
 
-/// The regular expression that tools take for a set of topics (`IncludeList`): commas separate alternatives, and the whole
-/// name must match.
+/// A topic filter (`IncludeList`): a regular expression that must match the whole name, in which commas separate
+/// alternatives.
 #[derive(Clone, Debug)]
 pub struct TopicPattern(JavaRegex);
 
 impl TopicPattern {
-    /// Reads what the operator typed.
+    /// Parses a pattern from the command line.
     ///
     /// # Errors
-    /// When it is no regular expression.
+    /// Fails if it is not a valid regular expression.
     pub fn new(text: &str) -> Result<TopicPattern, String> {
         let text = text.trim().replace(',', "|").replace(' ', "");
         let text = text.trim_start_matches(['"', '\'']).trim_end_matches(['"', '\'']);
         JavaRegex::whole(text).map(TopicPattern).map_err(|_| format!("{text} is an invalid regex."))
     }
 
-    /// Whether the whole name matches.
+    /// Returns whether the whole name matches.
     pub fn matches(&self, name: &str) -> bool {
         self.0.is_match(name)
     }
 }
 
-/// Whether a bootstrap list is one of `host:port` alone (`ToolsUtils.validateBootstrapServer`).
+/// Returns whether every entry of a bootstrap list has the form `host:port` (`ToolsUtils.validateBootstrapServer`).
 pub fn plain_addresses(list: &str) -> bool {
     let plain = |address: &str| {
         let port = address.rsplit_once(':').map(|(_, port)| port);
@@ -125,7 +125,7 @@ pub fn plain_addresses(list: &str) -> bool {
     !list.trim().is_empty() && list.split(',').all(plain)
 }
 
-/// Reads `PnDTnHnMnS` (`java.time.Duration.parse`), in milliseconds.
+/// Parses `PnDTnHnMnS` (`java.time.Duration.parse`) to milliseconds.
 pub fn parse_duration(text: &str) -> Option<i64> {
     let span: jiff::Span = text.parse().ok()?;
     let calendar = span.get_years() != 0 || span.get_months() != 0 || span.get_weeks() != 0;
@@ -139,7 +139,7 @@ pub fn parse_duration(text: &str) -> Option<i64> {
     seconds.checked_mul(1_000)?.checked_add(span.get_milliseconds())
 }
 
-/// A number with so many decimals, as `String.format("%.Nf")` has it: halves go up, and what is not finite is spelled out.
+/// Formats a number like `String.format("%.Nf")`, which rounds half up and spells out NaN and infinity.
 pub fn fixed(value: f64, decimals: usize) -> String {
     if !value.is_finite() {
         return if value.is_nan() {
@@ -151,7 +151,7 @@ pub fn fixed(value: f64, decimals: usize) -> String {
         }
         .to_owned();
     }
-    // Java rounds the shortest text of the number, Rust its exact value.
+    // Java rounds the shortest decimal representation, whereas Rust rounds the exact value.
     let shortest = format!("{value}");
     let (whole, fraction) = shortest.split_once('.').unwrap_or((&shortest, ""));
     let half_up = fraction.as_bytes().get(decimals).is_some_and(|&digit| digit >= b'5');
@@ -182,7 +182,7 @@ pub fn fixed(value: f64, decimals: usize) -> String {
     String::from_utf8_lossy(&digits).into_owned()
 }
 
-/// A number as `Double.toString` has it: `1024.0`, `2.0E7`.
+/// Formats a number like `Double.toString`: `1024.0`, `2.0E7`.
 pub fn double(value: f64) -> String {
     if !value.is_finite() {
         return fixed(value, 0);
@@ -199,7 +199,7 @@ pub fn double(value: f64) -> String {
     }
 }
 
-/// Reads a number as `Double.parseDouble` does, but for hexadecimal ones.
+/// Parses a number like `Double.parseDouble`, except that hexadecimal is not supported.
 pub fn parse_double(text: &str) -> Option<f64> {
     let text = text.trim();
     let number = text.strip_suffix(['f', 'F', 'd', 'D']).unwrap_or(text);
@@ -211,7 +211,7 @@ pub fn parse_double(text: &str) -> Option<f64> {
     number.parse().ok()
 }
 
-/// Milliseconds since 1970, as `System.currentTimeMillis()` gives them.
+/// Returns the milliseconds since the Unix epoch, like `System.currentTimeMillis()`.
 pub fn millis() -> i64 {
     logbus_model::TimestampMs::now().0
 }
@@ -221,7 +221,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn decimals_are_rounded_as_java_rounds_them() {
+    fn rounds_decimals_like_java() {
         for (value, decimals, text) in [
             (0.25, 1, "0.3"),
             (0.35, 1, "0.4"),
@@ -239,7 +239,7 @@ mod tests {
     }
 
     #[test]
-    fn doubles_are_written_and_read_as_java_does() {
+    fn formats_and_parses_doubles_like_java() {
         for (value, text) in
             [(1024.0, "1024.0"), (2e7, "2.0E7"), (1.25e8, "1.25E8"), (0.5, "0.5"), (1e-4, "1.0E-4"), (0.0, "0.0")]
         {
@@ -250,15 +250,15 @@ mod tests {
     }
 
     #[test]
-    fn text_keys_come_in_bucket_order() {
-        // As `new java.util.HashMap<>(...).keySet()` prints them.
+    fn string_keys_are_in_bucket_order() {
+        // The order that `new java.util.HashMap<>(...).keySet()` prints.
         let mut keys = vec!["banana", "apple", "cherry", "date"];
         hash_map_order(&mut keys, |key| key);
         assert_eq!(keys, ["banana", "date", "apple", "cherry"]);
     }
 
     #[test]
-    fn durations_are_read_as_java_reads_them() {
+    fn parses_durations_like_java() {
         assert_eq!(parse_duration("P1DT2H3M4S"), Some(93_784_000));
         assert_eq!(parse_duration("PT0.5S"), Some(500));
         assert_eq!(parse_duration("P1M"), None);

@@ -1,6 +1,7 @@
-//! What only a JVM can do, or what goes by another way here: programs of Kafka's `bin/` that answer with one sentence.
+//! Programs in Kafka's `bin/` that need a JVM or have a different equivalent in logbus. Each prints a one-line
+//! explanation.
 
-/// Programs, and why there is nothing to run.
+/// Each program and the reason why it is not available.
 const TABLE: &[(&str, &str)] = &[
     ("connect-distributed", "Kafka Connect runs Java connectors, and needs Apache Kafka's own program"),
     ("connect-mirror-maker", "MirrorMaker runs on Kafka Connect, and needs Apache Kafka's own program"),
@@ -17,12 +18,12 @@ const TABLE: &[(&str, &str)] = &[
     ("trogdor", "Trogdor plans faults and load in JVMs, and needs Apache Kafka's own program"),
 ];
 
-/// The programs.
+/// Returns the program names.
 pub fn names() -> impl Iterator<Item = &'static str> {
     TABLE.iter().map(|(name, _)| *name)
 }
 
-/// Why a program cannot run here; `None` for names that are none of Kafka's.
+/// Returns the reason why a program is not available, or `None` if it is not in the table.
 pub fn reason(name: &str) -> Option<&'static str> {
     TABLE.iter().find(|(known, _)| *known == name).map(|(_, reason)| *reason)
 }

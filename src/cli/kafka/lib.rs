@@ -1,6 +1,7 @@
-//! The Kafka dialect: Kafka's own tools by name, with their parsers, texts, streams and exit codes. A file a tool.
+//! The Kafka-named tools, with the same parsers, output, streams and exit codes as Kafka's own. Each tool has its own
+//! file.
 //!
-//! A tool here parses, calls `ops`, and prints; it holds no logic that the native commands would need too.
+//! A tool parses its arguments, calls `ops` and prints the result. It has no logic that the native commands also need.
 
 /// Prints a line to stderr.
 macro_rules! note {
@@ -32,7 +33,7 @@ pub use tool::{Grammar, Tool};
 
 use logbus_machine::profiles::{ProfileError, Profiles};
 
-/// A row a tool.
+/// The registry of all tools.
 const TOOLS: &[&Tool] = &[
     &cluster::connect_topics::TOOL,
     &settings::acls::TOOL,
@@ -75,38 +76,39 @@ const TOOLS: &[&Tool] = &[
     &node::zookeeper_shell::TOOL,
 ];
 
-/// All of them, by name.
+/// Returns all tools, sorted by name.
 pub fn tools() -> impl Iterator<Item = &'static Tool> {
     TOOLS.iter().copied()
 }
 
-/// The names of the tools that there are, without `.sh`.
+/// Returns the names of the implemented tools, without `.sh`.
 pub fn names() -> impl Iterator<Item = &'static str> {
     TOOLS.iter().map(|tool| tool.name)
 }
 
-/// The names of all programs of Kafka that have an answer here, be it a sentence, without `.sh`.
+/// Returns the names of all recognized Kafka programs, without `.sh`. This includes those that only print an
+/// explanation.
 pub fn programs() -> impl Iterator<Item = &'static str> {
     names().chain(jvm_only::names())
 }
 
-/// Whether `name`, perhaps with a path before and `.sh` behind, is one of the tools.
+/// Returns whether `name` is a recognized program, ignoring a directory and `.sh`.
 pub fn is_tool(name: &str) -> bool {
     find(name).is_some() || base(name) == run_class::NAME || jvm_only::reason(base(name)).is_some()
 }
 
-/// A name without path and `.sh`.
+/// Strips the directory and `.sh` from a name.
 fn base(name: &str) -> &str {
     let name = name.rsplit('/').next().unwrap_or(name);
     name.strip_suffix(".sh").unwrap_or(name)
 }
 
-/// The tool of a name, perhaps with a path before and `.sh` behind.
+/// Finds a tool by name, ignoring a directory and `.sh`.
 pub fn find(name: &str) -> Option<&'static Tool> {
     TOOLS.iter().copied().find(|tool| tool.name == base(name))
 }
 
-/// Lays the settings of the profile that LOGBUS_PROFILE names under those of the tool.
+/// Uses the profile named by LOGBUS_PROFILE as the base config, which the tool's own config overrides.
 fn use_profile() -> Result<(), ProfileError> {
     if let Some(name) = std::env::var("LOGBUS_PROFILE").ok().filter(|name| !name.is_empty()) {
         logbus_client::set_base(Profiles::of_user()?.load(&name)?);
@@ -114,7 +116,7 @@ fn use_profile() -> Result<(), ProfileError> {
     Ok(())
 }
 
-/// Runs a tool as its own `main` would run: `args` are the words after its name.
+/// Runs a tool like its Java `main`. `args` are the arguments after the tool's name.
 pub fn run(tool_name: &str, args: Vec<OsString>) -> ExitCode {
     if base(tool_name) == run_class::NAME {
         return run_by_class(args);
@@ -144,7 +146,7 @@ pub fn run(tool_name: &str, args: Vec<OsString>) -> ExitCode {
     ExitCode::from(if mode.json { as_json(tool, &args) } else { as_kafka(tool, &args) })
 }
 
-/// Prints what Kafka's tool prints.
+/// Runs a tool with the same output as Kafka's.
 fn as_kafka(tool: &Tool, args: &[String]) -> u8 {
     let stdout = io::stdout();
     let mut out = io::BufWriter::with_capacity(64 << 10, stdout.lock());
@@ -159,9 +161,9 @@ fn as_kafka(tool: &Tool, args: &[String]) -> u8 {
     answer::code(stop.finish(tool.options(), &mut streams), Some(&stop))
 }
 
-/// Prints the answer as JSON: one document on stdout, and on stderr one object for what went wrong.
+/// Runs a tool with JSON output: one document on stdout, and one error object on stderr if it fails.
 fn as_json(tool: &Tool, args: &[String]) -> u8 {
-    // Of the text beside lines only help is shown, and that stands at its beginning.
+    // For a streaming tool, the only text that is ever shown is the help, which comes first.
     let (mut out, mut err) = (Head { kept: Vec::new(), room: answer::is_lines().then_some(HELP_BYTES) }, Vec::new());
     let stop = (tool.run)(args, &mut Streams { out: &mut out, err: &mut err }).err();
     let out = out.kept;
@@ -194,10 +196,10 @@ fn as_json(tool: &Tool, args: &[String]) -> u8 {
     answer::code(code, stop.as_ref())
 }
 
-/// More than the help of any tool.
+/// Upper bound on the size of any tool's help.
 const HELP_BYTES: usize = 64 << 10;
 
-/// The beginning of a text, or the whole of it.
+/// A writer that keeps its input up to an optional size limit, and discards the rest.
 struct Head {
     kept: Vec<u8>,
     room: Option<usize>,
@@ -222,7 +224,7 @@ fn print_document(document: &serde_json::Value) -> io::Result<()> {
     out.flush()
 }
 
-/// Runs the tool of the class that `args` begin with.
+/// Runs the tool whose Java class is named in `args`.
 fn run_by_class(args: Vec<OsString>) -> ExitCode {
     let words: Vec<String> = args.into_iter().map(|arg| arg.to_string_lossy().into_owned()).collect();
     let Some((class, rest)) = run_class::split(&words) else {

@@ -1,4 +1,4 @@
-//! What works on the files and processes of a node.
+//! Tools that work on the files and processes of a node.
 
 pub mod dump_log;
 pub mod metadata_shell;

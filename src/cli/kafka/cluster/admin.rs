@@ -1,4 +1,4 @@
-//! What the argparse tools share that speak to a cluster: from which side, and how their failures are printed.
+//! Shared code for argparse4j tools that connect to a cluster: bootstrap options and error output.
 
 use crate::cluster::{Failure, client_config, load};
 use crate::grammar::argparse::{Argument, Type};
@@ -8,7 +8,7 @@ use logbus_client::{Cluster, Properties};
 use logbus_ops::OpsError;
 use logbus_ops::cluster::Side;
 
-/// `--bootstrap-server`, of the group of which one is given.
+/// `--bootstrap-server`, mutually exclusive with [`CONTROLLER`].
 pub const SERVER: Argument = Argument::one(
     &["--bootstrap-server"],
     Type::String,
@@ -17,7 +17,7 @@ pub const SERVER: Argument = Argument::one(
 )
 .exclusive();
 
-/// `--bootstrap-controller`, of the same group.
+/// `--bootstrap-controller`, mutually exclusive with [`SERVER`].
 pub const CONTROLLER: Argument = Argument::one(
     &["--bootstrap-controller"],
     Type::String,
@@ -26,29 +26,29 @@ pub const CONTROLLER: Argument = Argument::one(
 )
 .exclusive();
 
-/// A cluster, and the side from which it is reached.
+/// A cluster handle and the kind of endpoint that it bootstraps from.
 #[derive(Debug)]
 pub struct Reached {
-    /// The handle; nothing is connected yet.
+    /// The cluster handle, which is not connected yet.
     pub cluster: Cluster,
-    /// Whether the address is that of brokers or of controllers.
+    /// Whether the bootstrap addresses are brokers or controllers.
     pub side: Side,
-    /// The file of `--command-config`.
+    /// The properties from `--command-config`.
     pub properties: Properties,
 }
 
-/// The handle for the address and the file that stand before a command.
+/// Creates a cluster handle from the options before the subcommand.
 ///
 /// # Errors
-/// What the Java client would say to them.
+/// Fails like the Java client if the address or the file is invalid.
 pub fn reach(line: &Line) -> Result<Reached, Failure> {
     reach_with(&line.before, line.before.value("--command-config"))
 }
 
-/// The same, where the options stand elsewhere.
+/// Like [`connect_admin`], with the given options and properties file.
 ///
 /// # Errors
-/// As [`reach`].
+/// See [`connect_admin`].
 pub fn reach_with(options: &crate::grammar::argparse::Namespace, file: Option<&str>) -> Result<Reached, Failure> {
     let properties = match file {
         Some(file) => load(file)?,
@@ -62,13 +62,13 @@ pub fn reach_with(options: &crate::grammar::argparse::Namespace, file: Option<&s
     Ok(Reached { cluster: Cluster::new(config), side, properties })
 }
 
-/// The error of an admin request, as a tool prints it that lets the exception of the future reach `main`: class and
-/// message of the cause.
+/// Formats a failed admin request as the class and message of its cause, like a tool that lets the future's exception
+/// reach `main`.
 pub fn thrown(error: &OpsError, call: &str) -> Stop {
     Stop::Failure(Failure::of_error(error, call).to_string())
 }
 
-/// A table of the tools that print `prettyPrintTable`: every cell is padded to its column and ends in a tab.
+/// Formats a table like `prettyPrintTable`: each cell is padded to the column width and followed by a tab.
 pub fn tabbed(rows: &[Vec<String>]) -> String {
     let columns = rows.iter().map(Vec::len).max().unwrap_or(0);
     let width = |at: usize| rows.iter().filter_map(|row| row.get(at)).map(|cell| cell.chars().count()).max();

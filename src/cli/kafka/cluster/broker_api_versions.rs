@@ -5,7 +5,7 @@ use std::io::{self, Write};
 
 use serde_json::json;
 
-use crate::answer as told;
+use crate::answer;
 use crate::cluster::{Failure, block_on, connect};
 use crate::grammar::jopt::{Opt, Type, parse};
 use crate::grammar::options;
@@ -27,10 +27,10 @@ pub(crate) const TOOL: Tool = Tool {
     run,
 };
 
-/// Of KIP-1220. The line that Kafka prints stands above it, if there is one.
+/// Deprecation hint (KIP-1220). It follows Kafka's own deprecation line, if there is one.
 const DEPRECATED: &str = "hint: kafka-broker-api-versions is deprecated: `kafka-cluster api-versions` shows the same, and that of controllers";
 
-/// The options, as the table shows them.
+/// The options, in the order of the help table.
 pub const OPTIONS: &[Opt] = &[
     Opt::required(
         "bootstrap-server",
@@ -73,37 +73,37 @@ pub fn run(args: &[String], streams: &mut Streams<'_>) -> Result<(), Stop> {
     })
 }
 
-/// Prints what nodes speak, as `kafka-cluster api-versions` does too.
+/// Prints the API versions of each node. Also used by `kafka-cluster api-versions`.
 pub fn print(nodes: &[BrokerApis], out: &mut dyn Write) -> io::Result<()> {
-    told::of("api-versions");
+    answer::of("api-versions");
     for node in nodes {
         for (key, name, min, max) in node.ranges() {
             let ours = ApiKey::from_code(key).map(|api| *api.versions().end());
             let usable = ours.map(|version| version.min(max)).filter(|version| *version >= min);
-            told::row(
+            answer::row(
                 "api-versions",
                 || json!({"broker": node.id, "key": key, "name": name, "min": min, "max": max, "usable": usable}),
             );
         }
-        out.write_all(answer(node).as_bytes())?;
+        out.write_all(format_broker(node).as_bytes())?;
     }
     Ok(())
 }
 
-/// A node as Java writes one.
+/// Formats a node like Java's `Node.toString`.
 fn node(address: &str, id: i32, rack: Option<&str>) -> String {
     format!("{address} (id: {id} rack: {} isFenced: false)", rack.unwrap_or("null"))
 }
 
-/// What one broker speaks, and what of it is of use.
-fn answer(broker: &BrokerApis) -> String {
+/// Formats a broker's supported version ranges and the usable version of each API.
+fn format_broker(broker: &BrokerApis) -> String {
     let name = node(&broker.address, broker.id, broker.rack.as_deref());
     if let Err(error) = &broker.versions {
         return format!("{name} -> ERROR: {}\n", Failure::of_error(&error.clone().into(), "apiVersions"));
     }
     let mut apis: BTreeMap<i16, String> =
         broker.ranges().map(|(key, name, min, max)| (key, line(key, name, min, max))).collect();
-    // What every client may ask for, whether the broker has heard of it or not.
+    // List every client API, including those that the broker does not know.
     for api in ApiKey::ALL.iter().copied().filter(|api| api.is_for_clients()) {
         apis.entry(api.code()).or_insert_with(|| format!("{}({}): UNSUPPORTED", api.name(), api.code()));
     }
@@ -131,7 +131,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn each_api_has_its_range_and_the_version_of_use() {
+    fn prints_version_range_and_usable_version() {
         assert_eq!(line(0, Some("Produce"), 0, 11), "Produce(0): 0 to 11 [usable: 11]");
         assert_eq!(line(0, Some("Produce"), 99, 99), "Produce(0): 99 [unusable: node too new]");
         assert_eq!(line(1000, None, 0, 1), "UNKNOWN(1000): 0 to 1");

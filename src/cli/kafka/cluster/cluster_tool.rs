@@ -191,7 +191,7 @@ fn unregister(reached: &Reached, node: Side, id: i32, out: &mut dyn Write) -> Re
             Ok(writeln!(out, "{title} {id} is no longer registered.")?)
         }
         Err(error) => {
-            // A broker that knows the request may still say so: the cluster's metadata.version is too old for it.
+            // A broker that knows the request still returns UNSUPPORTED_VERSION if metadata.version is too old.
             let is_old = |e: &ClientError| {
                 matches!(e, ClientError::Unsupported { .. }) || e.code() == Some(ErrorCode::UnsupportedVersion)
             };
@@ -222,7 +222,7 @@ fn list_endpoints(reached: &Reached, fenced: bool, out: &mut dyn Write) -> Resul
 fn endpoints(nodes: &Nodes, side: Side) -> String {
     let rack = |node: &cluster::Node| node.rack.clone().unwrap_or_else(|| "null".to_owned());
     let host_width = nodes.nodes.iter().map(|node| node.host.len()).max().unwrap_or(0).max(4);
-    // A rack that is not set takes the width that the longest one takes, at least the header's ten.
+    // The rack column is as wide as the longest rack, and at least 10 characters.
     let rack_width = nodes.nodes.iter().map(|node| rack(node).len()).max().unwrap_or(0).max(10);
     let line = |id: &str, host: &str, port: &str, rack: &str, state: &str, kind: &str| {
         let state = if side == Side::Brokers { format!("{state:<10} ") } else { String::new() };
@@ -242,7 +242,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn endpoints_are_laid_out_as_kafka_lays_them_out() {
+    fn endpoint_table_matches_kafka() {
         let node = cluster::Node { id: 1, host: "127.0.0.1".into(), port: 39192, rack: None, fenced: false };
         let nodes = Nodes { cluster_id: "x".into(), controller: 1, nodes: vec![node] };
         assert_eq!(

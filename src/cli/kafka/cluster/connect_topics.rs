@@ -1,5 +1,5 @@
-//! `connect-internal-topics.sh` (`org.apache.kafka.tools.ConnectInternalTopics`): the three topics that the workers of a
-//! Kafka Connect cluster share, made before any of them starts (KIP-1209).
+//! `connect-internal-topics.sh` (`org.apache.kafka.tools.ConnectInternalTopics`): creates the three internal topics of
+//! a Kafka Connect cluster before any worker starts (KIP-1209).
 
 use crate::answer;
 use crate::cluster::{Failure, block_on, client_config, properties_of};
@@ -55,7 +55,7 @@ pub(crate) const COMMANDS: Commands = Commands {
     }],
 };
 
-/// Kinds of topics, in the order in which they are made, with their partitions where the file names none.
+/// Config prefix and default partition count of each topic, in creation order.
 const TOPICS: [(&str, i32); 3] = [("offset.storage", 25), ("config.storage", 1), ("status.storage", 5)];
 
 /// Runs the tool.
@@ -80,7 +80,7 @@ pub fn run(args: &[String], streams: &mut Streams<'_>) -> Result<(), Stop> {
         client_config(None, &properties).map_err(|e| told(streams, 3, &format!("Unexpected error: {}", e.message)))?;
     for (topic, remarks) in planned {
         streams.out.write_all(remarks.as_bytes())?;
-        // Each has a runtime of its own, and connections live no longer than theirs.
+        // Each `block_on` has its own runtime, and connections cannot outlive their runtime.
         let cluster = Cluster::new(config.clone());
         let created = block_on(async { Ok(topics::create(&cluster, std::slice::from_ref(&topic), false).await) })?;
         let name = &topic.name;
@@ -106,7 +106,7 @@ pub fn run(args: &[String], streams: &mut Streams<'_>) -> Result<(), Stop> {
     Ok(writeln!(streams.out, "Command executed successfully")?)
 }
 
-/// Says why it ends, and with which code.
+/// Prints `why` to stderr and stops with exit code `code`.
 fn told(streams: &mut Streams<'_>, code: u8, why: &str) -> Stop {
     answer::missing(why);
     match streams.out.flush().and_then(|()| writeln!(streams.err, "{why}")) {
@@ -115,7 +115,8 @@ fn told(streams: &mut Streams<'_>, code: u8, why: &str) -> Stop {
     }
 }
 
-/// A topic of a worker's file, and what is to be said before it is made; the error is a setting that is missing or wrong.
+/// Returns a topic as the worker config defines it, and the warnings to print before creating it. Fails if a config is
+/// missing or invalid.
 fn plan(file: &Properties, kind: &str, partitions: i32) -> Result<(NewTopic, String), String> {
     let topic_key = format!("{kind}.topic");
     let name = file
@@ -168,7 +169,7 @@ mod tests {
     }
 
     #[test]
-    fn topics_are_compacted_and_take_the_settings_behind_their_names() {
+    fn topics_are_compacted_and_use_prefixed_configs() {
         let file = properties(&[
             ("config.storage.topic", "c"),
             ("config.storage.partitions", "7"),
@@ -185,7 +186,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_missing_is_named() {
+    fn reports_missing_and_invalid_configs() {
         let why = |lines: &[(&str, &str)]| plan(&properties(lines), "status.storage", 5).unwrap_err();
         assert_eq!(why(&[]), "Missing required configuration \"status.storage.topic\" which has no default value.");
         assert!(why(&[("status.storage.topic", " ")]).starts_with("Must specify non-empty value"));

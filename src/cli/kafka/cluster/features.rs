@@ -130,7 +130,7 @@ pub fn run(args: &[String], streams: &mut Streams<'_>) -> Result<(), Stop> {
         Ok(line) => line,
         Err(Declined::Wrong { message, .. }) => {
             answer::usage();
-            // Kafka's tool ends this one without a newline.
+            // Kafka's tool prints this error without a trailing newline.
             write!(streams.err, "Command line error: {message}. Type --help for help.")?;
             return Err(Stop::Exit(1));
         }
@@ -168,10 +168,10 @@ fn table(features: &Features) -> String {
     features.features.iter().map(line).collect()
 }
 
-/// Prints the levels that go with a release.
+/// Prints the feature levels of a release.
 ///
 /// # Errors
-/// When there is no such release.
+/// Fails if the release is unknown.
 pub(crate) fn version_mapping(release: Option<&str>, out: &mut dyn Write) -> Result<(), Stop> {
     let (level, name) = match release {
         Some(release) => (level_of_release(release).map_err(Stop::Failure)?, release),
@@ -194,10 +194,10 @@ fn level_of_release(release: &str) -> Result<i16, String> {
         .ok_or_else(|| features::unknown_metadata_version(release, NEWEST_METADATA_VERSION))
 }
 
-/// Prints what levels of features need.
+/// Prints the dependencies of the given feature levels.
 ///
 /// # Errors
-/// A word that is no `feature=level`, an unknown feature or level.
+/// Fails if an argument is not `feature=level`, or if the feature or level is unknown.
 pub(crate) fn dependencies<'a>(
     words: impl Iterator<Item = &'a str>,
     parse: fn(&str) -> Result<(String, i16), String>,
@@ -227,7 +227,7 @@ pub(crate) fn dependencies<'a>(
     Ok(())
 }
 
-/// Reads `feature=level`.
+/// Parses `feature=level`.
 fn parse_level(word: &str) -> Result<(String, i16), String> {
     let Some((name, level)) = word.split_once('=') else {
         return Err(format!("Can't parse feature=level string {word}: equals sign not found."));
@@ -238,7 +238,7 @@ fn parse_level(word: &str) -> Result<(String, i16), String> {
     Ok((name.trim().to_owned(), number?))
 }
 
-/// The levels that the options ask for.
+/// Returns the feature levels that the options request.
 fn wanted(command: &str, options: &Namespace, out: &mut dyn Write) -> Result<BTreeMap<String, i16>, Stop> {
     let mut levels = BTreeMap::new();
     let mut add = |name: String, level: i16| match levels.insert(name.clone(), level) {
@@ -327,12 +327,12 @@ mod tests {
         match wanted(line.command, &line.own, &mut Vec::new()) {
             Ok(levels) => Ok(levels.into_iter().collect()),
             Err(Stop::Failure(message)) => Err(message),
-            Err(_) => panic!("another way to stop"),
+            Err(_) => panic!("expected Stop::Failure"),
         }
     }
 
     #[test]
-    fn what_is_asked_for_is_read_as_kafka_reads_it() {
+    fn parses_requested_levels_like_kafka() {
         assert_eq!(levels("upgrade --feature a=1 --feature b=2").unwrap(), [("a".into(), 1), ("b".into(), 2)]);
         assert_eq!(levels("disable --feature a").unwrap(), [("a".into(), 0)]);
         assert_eq!(levels("upgrade --release-version 3.9").unwrap().len(), 7);
@@ -354,7 +354,7 @@ mod tests {
     }
 
     #[test]
-    fn the_line_of_a_feature_is_padded_as_kafka_pads_it() {
+    fn feature_line_padding_matches_kafka() {
         let feature = features::Feature { name: METADATA_VERSION.into(), min: 7, max: 33, finalized: 30 };
         let text = table(&Features { epoch: None, features: vec![feature] });
         assert_eq!(

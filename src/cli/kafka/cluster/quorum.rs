@@ -160,7 +160,7 @@ fn describe(reached: &Reached, options: &Namespace, out: &mut dyn Write) -> Resu
         }
         _ => {}
     }
-    // Of the status, the cluster's id is asked for first.
+    // With `--status`, Kafka's tool requests the cluster ID first.
     let call = if status { "listNodes" } else { "describeMetadataQuorum" };
     let quorum = block_on(async { Ok(quorum::describe(&reached.cluster, reached.side).await) })?
         .map_err(|error| thrown(&error, call))?;
@@ -173,12 +173,12 @@ fn describe(reached: &Reached, options: &Namespace, out: &mut dyn Write) -> Resu
     Ok(out.write_all(text.as_bytes())?)
 }
 
-/// The lines of `--status`.
+/// Formats the output of `--status`.
 fn status_text(quorum: &Quorum) -> String {
     let voters = || quorum.voters.iter();
     let farthest = voters().min_by_key(|voter| voter.log_end_offset);
     let lag = farthest.map_or(0, |voter| quorum.lag(voter));
-    // The leader itself is always caught up; a follower that never was counts as unknown.
+    // The leader is always caught up. The lag time is unknown for a follower that has never caught up.
     let lag_time = match (quorum.leader(), farthest) {
         (Some(leader), Some(last)) if leader.id == last.id => 0,
         (Some(leader), Some(last)) => match (leader.last_caught_up, last.last_caught_up) {
@@ -217,7 +217,7 @@ fn member(quorum: &Quorum, replica: &Replica) -> String {
     text
 }
 
-/// The table of `--replication`.
+/// Formats the table of `--replication`.
 fn replication_text(quorum: &Quorum, human: bool, now: i64) -> String {
     let header =
         ["NodeId", "DirectoryId", "LogEndOffset", "Lag", "LastFetchTimestamp", "LastCaughtUpTimestamp", "Status"];
@@ -267,7 +267,7 @@ fn remove(reached: &Reached, options: &Namespace, out: &mut dyn Write) -> Result
     }
     let text = options.value("--controller-directory-id").unwrap_or_default();
     let directory_id: Uuid = text.parse().map_err(|_| {
-        // Java's decoder takes any whole number of sextets and looks at the length afterwards.
+        // Java decodes base64 of any length, and checks the length afterwards.
         Stop::Failure(format!(
             "Failed to parse --controller-directory-id: Input string `{text}` decoded as {} bytes, which is not equal to the expected 16 bytes of a base64-encoded UUID",
             text.len() * 6 / 8
@@ -285,7 +285,7 @@ fn remove(reached: &Reached, options: &Namespace, out: &mut dyn Write) -> Result
         return Ok(());
     }
     if !dry_run {
-        // The connections of the first ended with its runtime.
+        // The earlier connections were closed with their runtime.
         let cluster = Cluster::new(reached.cluster.config().clone());
         block_on(async { Ok(cluster::unregister(&cluster, reached.side, Side::Controllers, id).await) })?.map_err(
             |error| {
@@ -299,7 +299,7 @@ fn remove(reached: &Reached, options: &Namespace, out: &mut dyn Write) -> Result
     Ok(writeln!(out, "{action} KRaft controller {id}")?)
 }
 
-/// A controller that has no vote any more can still be taken off the list.
+/// Returns the error for a failed voter removal, with a hint if the controller can still be unregistered.
 fn not_removed(error: &OpsError, id: i32, unregister: bool) -> Stop {
     let failure = Failure::of_error(error, "removeRaftVoter");
     let is_gone =
@@ -344,7 +344,7 @@ mod tests {
     }
 
     #[test]
-    fn the_status_is_eight_lines() {
+    fn status_has_eight_lines() {
         assert_eq!(
             status_text(&quorum()),
             "ClusterId:              fMCL8kv1SWm87L_Md-I2hg\n\
@@ -359,7 +359,7 @@ mod tests {
     }
 
     #[test]
-    fn replication_has_the_leader_first_and_a_tab_behind_every_cell() {
+    fn replication_lists_leader_first_with_tab_after_each_cell() {
         let text = replication_text(&quorum(), true, 1_100);
         let rows: Vec<Vec<&str>> = text.lines().map(|line| line.split('\t').map(str::trim_end).collect()).collect();
         assert_eq!(rows[0].len(), 8, "{text}");

@@ -37,7 +37,7 @@ pub fn run(args: &[String], streams: &mut Streams<'_>) -> Result<(), Stop> {
     }
     let line = match COMMANDS.parse(args) {
         Ok(line) => line,
-        // Its help counts as a failure.
+        // Kafka's tool exits with 1 after printing its help.
         Err(declined) => return declined.stop(1, streams),
     };
     let cluster = connect(&line)?;
@@ -65,12 +65,12 @@ async fn act(cluster: &Cluster, command: &str, own: &Namespace, out: &mut dyn Wr
     }
 }
 
-/// What failed, and the words of the exception behind it.
+/// Returns an error that names the failed operation and its cause.
 fn explained(what: &str, cause: &str) -> Stop {
     Stop::Failure(format!("{what}: {cause}. Enable debug logging for additional detail."))
 }
 
-/// The same for an error of `ops`; `why` has the words of Java's client for what the broker said no to.
+/// Like [`failure_with_cause`], for an `ops` error. `why` maps an error code to the Java client's message.
 fn failed(what: &str, error: &OpsError, call: &str, why: impl Fn(ErrorCode) -> Option<String>) -> Stop {
     let said = match error {
         OpsError::Client(e) => {
@@ -84,7 +84,7 @@ fn failed(what: &str, error: &OpsError, call: &str, why: impl Fn(ErrorCode) -> O
     explained(what, &said.unwrap_or_else(|| Failure::of_error(error, call).message))
 }
 
-/// What Java says where a broker has no transactions: it is the coordinator that is asked for first.
+/// Returns Java's message for a broker without transaction support, where FindCoordinator is the first request to fail.
 fn no_coordinator(id: &str) -> String {
     format!(
         "FindCoordinator request for key `CoordinatorKey(idValue='{id}', type=TRANSACTION)` failed due to an unexpected error"
@@ -169,14 +169,14 @@ async fn describe(cluster: &Cluster, id: &str, out: &mut dyn Write) -> Result<()
     Ok(out.write_all(table(headers, vec![row]).as_bytes())?)
 }
 
-/// The partition that is named, and its name in messages.
+/// Returns the partition that the options select, and its display name.
 fn partition(own: &Namespace) -> (At, String) {
     let at: At = (own.value("--topic").unwrap_or_default().to_owned(), own.number("--partition").unwrap_or_default());
     let name = format!("{}-{}", at.0, at.1);
     (at, name)
 }
 
-/// What Java's client says when a partition does not tell its producers.
+/// Returns the Java client's message for a DescribeProducers error on a partition.
 fn untold(partition: &str, broker: Option<i32>, code: ErrorCode) -> Option<String> {
     let failed = format!("Failed to describe active producers for partition {partition}");
     match (code, broker) {
@@ -400,7 +400,7 @@ mod tests {
     }
 
     #[test]
-    fn usage_names_the_way_to_the_command() {
+    fn usage_includes_options_before_the_subcommand() {
         let Err(Declined::Wrong { text, message }) = parsed("--bootstrap-server a:1 abort --topic x") else { panic!() };
         assert_eq!(message, "argument --partition is required");
         assert!(
@@ -414,7 +414,7 @@ mod tests {
     }
 
     #[test]
-    fn hanging_transactions_stand_in_a_table_of_tabs() {
+    fn formats_hanging_transactions_as_tab_separated_table() {
         let producer = transactions::Producer {
             producer_id: 3,
             producer_epoch: 1,

@@ -29,7 +29,7 @@ pub(crate) const TOOL: Tool = Tool {
     run,
 };
 
-/// The options, as the table shows them.
+/// The options, in the order of the help table.
 pub const OPTIONS: &[Opt] = &[
     options::BOOTSTRAP_SERVER,
     reading::COMMAND_CONFIG,
@@ -125,7 +125,7 @@ pub fn run(args: &[String], streams: &mut Streams<'_>) -> Result<(), Stop> {
     if code == 0 { Ok(()) } else { Err(Stop::Exit(code)) }
 }
 
-/// What the command line asks for.
+/// The validated command line.
 struct Plan {
     properties: Properties,
     formatter: Formatter,
@@ -192,7 +192,7 @@ impl Plan {
         }
         match groups {
             Some(group) => properties.set("group.id", group),
-            // A group that nobody will name again shall leave no offsets behind.
+            // Do not leave committed offsets behind for a group that will never be used again.
             None if properties.get("enable.auto.commit").is_none() => properties.set("enable.auto.commit", "false"),
             None => {}
         }
@@ -204,7 +204,7 @@ impl Plan {
     }
 }
 
-/// The group, which may be named in three places but must be the same in all.
+/// Returns the group ID, which can be set in three places and must be the same in all of them.
 fn groups(options: &Options, file: &Properties, pairs: &[(String, String)]) -> Result<Option<String>, Stop> {
     let typed = options.value("group").map_err(Stop::uncaught_option)?;
     let pair = pairs.iter().find(|(key, _)| key == "group.id").map(|(_, value)| value.as_str());
@@ -239,16 +239,16 @@ fn start(options: &Options) -> Result<StartAt, Stop> {
     }
 }
 
-/// Why reading ended before its time.
+/// The reason why consuming stopped early.
 enum End {
     Timeout,
-    /// Nobody reads standard output any more.
+    /// The reader closed stdout.
     Closed,
-    /// An error while reading: logged, and the tool ends well all the same.
+    /// A poll error. It is logged, and the tool still exits with 0.
     Poll(Failure),
-    /// An error in setting up.
+    /// A setup error.
     Fatal(Failure),
-    /// One that shows when the consumer is there already: what it read is counted first.
+    /// An error after the consumer was created. The message count is printed first.
     Late(Failure),
 }
 
@@ -278,7 +278,7 @@ async fn consume(plan: &Plan, options: &Options, count: &mut u64, streams: &mut 
         }
         None if settings.group.is_some() => Consumer::subscribe(cluster, settings, topics).map_err(fatal)?,
         None => {
-            // Without a group of its own there is nobody to share with: every partition is read.
+            // Without a group there are no other members, so assign every partition.
             let start = settings.reset.unwrap_or(StartAt::Latest);
             let mut at = Vec::new();
             for topic in topics {
@@ -328,7 +328,7 @@ async fn read(
         }
         for records in fetched {
             if enough(*count) {
-                // What nobody saw must not be committed.
+                // Do not commit records that were not printed.
                 consumer.used_until(&records.topic, records.partition, records.start());
                 continue;
             }

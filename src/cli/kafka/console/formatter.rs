@@ -1,4 +1,4 @@
-//! How the console consumer prints a record (`DefaultMessageFormatter` and its siblings).
+//! Record formatters of the console consumer (`DefaultMessageFormatter` and related classes).
 
 use std::io::{self, Write};
 
@@ -12,7 +12,7 @@ const PACKAGE: &str = "org.apache.kafka.tools.consumer.";
 const DESERIALIZERS: [&str; 3] = ["key.deserializer", "value.deserializer", "headers.deserializer"];
 const SERIALIZATION: &str = "org.apache.kafka.common.serialization.";
 
-/// What to print, and between what.
+/// The record fields to print, and their separators.
 #[derive(Clone, Debug)]
 pub struct Formatter {
     form: Form,
@@ -37,11 +37,11 @@ pub struct Formatter {
 enum Form {
     Default,
     Nothing,
-    /// The records of a coordinator's topic as JSON, those of some kinds alone.
+    /// Prints the selected record types of a coordinator topic as JSON.
     Coordinator(CoordinatorTopic, Kinds),
 }
 
-/// Which records of a coordinator's topic are shown.
+/// The record types of a coordinator topic to print.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Kinds {
     All,
@@ -61,12 +61,12 @@ impl Kinds {
     }
 }
 
-/// The forms by the names of their classes. The names that they had before 4.0 (`kafka.coordinator.…`) are gone.
+/// Returns the format for a formatter class. The class names from before 4.0 (`kafka.coordinator.…`) are not supported.
 fn form_named(class: &str) -> Option<Form> {
     let topic = |topic, kinds| Some(Form::Coordinator(topic, kinds));
     match class.strip_prefix(PACKAGE)? {
         "DefaultMessageFormatter" => Some(Form::Default),
-        // What the logging one logs besides is below the level that the tools show.
+        // The logging formatter also logs each record, but below the log level of the tools.
         "LoggingMessageFormatter" => Some(Form::Default),
         "NoOpMessageFormatter" => Some(Form::Nothing),
         "OffsetsMessageFormatter" => topic(CoordinatorTopic::Offsets, Kinds::Commits),
@@ -78,7 +78,7 @@ fn form_named(class: &str) -> Option<Form> {
     }
 }
 
-/// A record of a coordinator's topic, without an end of line, as Kafka's formatters leave it.
+/// Prints a record of a coordinator topic. Like Kafka's formatters, it adds no newline.
 fn write_coordinator(
     topic: CoordinatorTopic,
     kinds: Kinds,
@@ -96,10 +96,9 @@ fn write_coordinator(
     }
 }
 
-/// A deserializer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Reader {
-    /// Bytes as they are.
+    /// Prints the bytes unchanged.
     Raw,
     Integer,
     Long,
@@ -143,10 +142,10 @@ impl Reader {
 }
 
 impl Formatter {
-    /// Takes `--formatter` and the settings that go with it.
+    /// Creates the formatter from `--formatter` and its properties.
     ///
     /// # Errors
-    /// A usage error for a formatter that is not known.
+    /// Returns a usage error if the formatter class is unknown.
     pub fn read(options: &Options, streams: &mut Streams<'_>) -> Result<Formatter, Stop> {
         let value = |name| options.value(name).map_err(Stop::uncaught_option);
         let class = value("formatter")?.unwrap_or_default();
@@ -188,7 +187,7 @@ impl Formatter {
         Ok(Formatter::with(form, &settings))
     }
 
-    /// What a deserializer that is not known was to read is shown as it is.
+    /// Creates a formatter from properties. An unknown deserializer falls back to raw bytes.
     fn with(form: Form, settings: &Settings) -> Formatter {
         let flag =
             |key, otherwise| settings.get(key).map_or(otherwise, |text| text.trim().eq_ignore_ascii_case("true"));
@@ -218,7 +217,7 @@ impl Formatter {
     /// Prints one record.
     ///
     /// # Errors
-    /// The stream's, or [`io::ErrorKind::InvalidData`] for bytes that the deserializer does not take.
+    /// Returns the write error, or [`io::ErrorKind::InvalidData`] if deserialization fails.
     pub fn write(
         &self,
         partition: i32,
@@ -229,10 +228,10 @@ impl Formatter {
         self.write_delivered(partition, times, record, None, out)
     }
 
-    /// Prints one record that was handed out so many times.
+    /// Prints one record with its delivery count.
     ///
     /// # Errors
-    /// As [`Formatter::write`].
+    /// See [`Formatter::write`].
     pub fn write_delivered(
         &self,
         partition: i32,
@@ -349,13 +348,13 @@ mod tests {
     }
 
     #[test]
-    fn the_value_alone_is_the_default() {
+    fn prints_only_the_value_by_default() {
         assert_eq!(printed(&[], Some(b"k"), Some(b"v")), "v\n");
         assert_eq!(printed(&[], None, None), "null\n");
     }
 
     #[test]
-    fn every_part_stands_in_its_place() {
+    fn prints_all_fields_in_order() {
         let all = ["timestamp", "partition", "offset", "delivery", "epoch", "headers", "key"];
         let names: Vec<String> = all.iter().map(|part| format!("print.{part}")).collect();
         let pairs: Vec<(&str, &str)> = names.iter().map(|name| (name.as_str(), "true")).collect();
@@ -366,13 +365,13 @@ mod tests {
     }
 
     #[test]
-    fn without_the_value_the_last_part_ends_the_line() {
+    fn last_field_ends_the_line_when_value_is_omitted() {
         assert_eq!(printed(&[("print.key", "true"), ("print.value", "false")], Some(b"k"), Some(b"v")), "k\n");
         assert_eq!(printed(&[("print.value", "false")], Some(b"k"), Some(b"v")), "");
     }
 
     #[test]
-    fn numbers_are_read_and_a_wrong_size_is_told() {
+    fn deserializes_numbers_and_rejects_wrong_sizes() {
         let long = "org.apache.kafka.common.serialization.LongDeserializer";
         assert_eq!(printed(&[("value.deserializer", long)], None, Some(&[0, 0, 0, 0, 0, 0, 1, 0])), "256\n");
         let error = Reader::Long.write(b"x", &mut Vec::new()).unwrap_err();
@@ -380,7 +379,7 @@ mod tests {
     }
 
     #[test]
-    fn commits_are_shown_as_json_without_an_end_of_line_and_other_records_not_at_all() {
+    fn offsets_formatter_prints_only_commits_as_json_without_newline() {
         use logbus_wire::records::offsets::{OffsetCommitKey, OffsetCommitValue};
         use logbus_wire::schema::Message as _;
         let mut key = vec![0, 1];

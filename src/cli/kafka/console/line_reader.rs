@@ -1,4 +1,4 @@
-//! How the console producer reads a line (`LineMessageReader`).
+//! The console producer's line parser (`LineMessageReader`).
 
 use std::ops::Range;
 
@@ -7,21 +7,19 @@ use crate::grammar::jopt::Options;
 use crate::grammar::usage::{Stop, key_values};
 use logbus_java_regex::JavaRegex;
 
-/// A header: its name and its value, if it has one.
+/// A header key and its optional value.
 pub type LineHeader<'a> = (&'a [u8], Option<&'a [u8]>);
 
-/// A line taken apart.
+/// A parsed input line.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Parsed<'a> {
-    /// The key.
     pub key: Option<&'a [u8]>,
-    /// The value.
     pub value: Option<&'a [u8]>,
     /// The headers, in order.
     pub headers: Vec<LineHeader<'a>>,
 }
 
-/// What stands between the parts of a line.
+/// The fields to parse from a line, and their separators.
 #[derive(Clone, Debug)]
 pub struct LineReader {
     parse_key: bool,
@@ -35,10 +33,10 @@ pub struct LineReader {
 }
 
 impl LineReader {
-    /// Takes the settings from a file and from words; `option` is the name that the words were given under.
+    /// Creates the reader from `--reader-config` and the properties that were passed with `option`.
     ///
     /// # Errors
-    /// When they contradict each other.
+    /// Fails if the properties conflict.
     pub fn read(options: &Options, option: &str) -> Result<LineReader, Stop> {
         let failed = |failure: Failure| Stop::Failure(failure.to_string());
         let mut settings = match options.value("reader-config").map_err(|e| Stop::Failure(e.to_string()))? {
@@ -85,10 +83,10 @@ impl LineReader {
         Ok(reader)
     }
 
-    /// Takes a line apart; `number` is its place in the input, from 1.
+    /// Parses a line. `number` is its line number, starting at 1.
     ///
     /// # Errors
-    /// What is missing, with the line's number.
+    /// Returns a message with the missing part and the line number.
     pub fn parse<'a>(&self, line: &'a [u8], number: u64) -> Result<Parsed<'a>, String> {
         let mut rest = line;
         let mut part = |wanted: bool, separator: &[u8], name: &str| -> Result<Option<&'a [u8]>, String> {
@@ -143,7 +141,7 @@ impl LineReader {
     }
 }
 
-/// What parts headers: a regular expression, as Java takes it.
+/// The header separator, which Java treats as a regular expression.
 #[derive(Clone, Debug)]
 enum Separator {
     Pattern(JavaRegex),
@@ -151,8 +149,9 @@ enum Separator {
 }
 
 impl Separator {
-    /// A single sign stands for itself: those that mean something else in a pattern part nothing in Java, or are none. So
-    /// does what is no pattern, or is met by nothing at all, as `||`.
+    /// Creates a separator. A single character is matched literally, because in Java a lone metacharacter is either
+    /// invalid or useless as a separator. So is an invalid pattern, or a pattern such as `||` that matches the empty
+    /// string.
     fn new(text: &str) -> Separator {
         let pattern = JavaRegex::new(text).ok().filter(|pattern| !pattern.is_match(""));
         match pattern {
@@ -173,11 +172,11 @@ impl Separator {
         }
     }
 
-    /// The parts of a text as `Pattern.split` gives them: without empty ones at the end.
+    /// Splits `text` like `Pattern.split`, which drops trailing empty parts.
     fn split<'a>(&self, text: &'a [u8]) -> Vec<&'a [u8]> {
         let (mut parts, mut begin, mut from) = (Vec::new(), 0, 0);
         while let Some(met) = self.find(text, from).filter(|met| met.start < text.len()) {
-            // What is met between two letters parts them, but makes no empty part in front.
+            // A zero-width match splits the text, but produces no leading empty part.
             if met.end > 0 {
                 parts.push(&text[begin..met.start]);
                 begin = met.end;
@@ -203,13 +202,13 @@ mod tests {
     }
 
     #[test]
-    fn a_plain_line_is_a_value_even_with_a_separator_in_it() {
+    fn plain_line_is_a_value_even_if_it_contains_a_separator() {
         let parsed = reader(&[]).unwrap().parse(b"a\tb", 1).map(|parsed| (parsed.key, parsed.value));
         assert_eq!(parsed, Ok((None, Some(b"a\tb".as_slice()))));
     }
 
     #[test]
-    fn keys_and_headers_are_taken_off_in_front() {
+    fn parses_headers_and_key_before_the_value() {
         let reader = reader(&[("parse.key", "TRUE"), ("parse.headers", "true"), ("null.marker", "NULL")]).unwrap();
         let parsed = reader.parse(b"h1:v1,h2:NULL\tk\tv\tw", 1).unwrap();
         assert_eq!((parsed.key, parsed.value), (Some(b"k".as_slice()), Some(b"v\tw".as_slice())));
@@ -219,7 +218,7 @@ mod tests {
     }
 
     #[test]
-    fn a_missing_separator_names_the_line() {
+    fn missing_separator_error_includes_line_number() {
         let keyed = reader(&[("parse.key", "true"), ("key.separator", ":")]).unwrap();
         assert_eq!(keyed.parse(b"abc", 3).unwrap_err(), "No key separator found on line number 3: 'abc'");
         let headed = reader(&[("parse.headers", "true")]).unwrap();
@@ -229,7 +228,7 @@ mod tests {
     }
 
     #[test]
-    fn headers_are_parted_by_a_pattern_as_java_parts_them() {
+    fn splits_headers_by_pattern_like_java() {
         let parts = |pattern: &str, text: &'static str| -> Vec<&str> {
             Separator::new(pattern)
                 .split(text.as_bytes())
@@ -243,7 +242,7 @@ mod tests {
         assert_eq!(parts("(?=b)", "a:1b:2"), ["a:1", "b:2"]);
         assert_eq!(parts(",", ",a:1,,b:2,"), ["", "a:1", "", "b:2"]);
         assert_eq!(parts(",", ""), [""]);
-        // Kafka cannot take these; they stand for themselves.
+        // These do not work in Kafka, so they are matched literally.
         for sign in ["|", ".", "*", "$", "||", "+("] {
             let text: &'static str = format!("a:1{sign}b:2").leak();
             assert_eq!(parts(sign, text), ["a:1", "b:2"], "{sign}");

@@ -1,4 +1,4 @@
-//! Options that the tools which read records have, in the same words.
+//! Options shared by the console consumers.
 
 use crate::grammar::jopt::{Opt, Type};
 

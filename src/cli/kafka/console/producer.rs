@@ -26,7 +26,7 @@ pub(crate) const TOOL: Tool = Tool {
 
 const READER: &str = "org.apache.kafka.tools.LineMessageReader";
 
-/// The options, as the table shows them.
+/// The options, in the order of the help table.
 pub const OPTIONS: &[Opt] = &[
     Opt::required(
         "batch-size",
@@ -119,7 +119,8 @@ pub const OPTIONS: &[Opt] = &[
     VERSION,
 ];
 
-/// Options that stand for a setting, where that is not given itself; later ones win.
+/// Producer configs and the options that set them. An option's default applies only if the config is unset. Later
+/// entries take precedence.
 const SETTINGS: [(&str, &str); 11] = [
     ("linger.ms", "timeout"),
     ("acks", "request-required-acks"),
@@ -134,7 +135,7 @@ const SETTINGS: [(&str, &str); 11] = [
     ("max.block.ms", "max-block-ms"),
 ];
 
-/// An option error behind the parser: its message alone.
+/// Converts an option error that occurs after parsing. Only its message is printed.
 fn told(error: OptionError) -> Stop {
     Stop::Failure(error.to_string())
 }
@@ -197,7 +198,8 @@ fn properties(options: &Options, file: &str, pairs: &str) -> Result<Properties, 
     for (key, value) in key_values(&options.values(pairs)) {
         properties.set(key, value);
     }
-    // The documents set compression.type as a property and mean it; Kafka's tool would put `none` over it.
+    // Honor a compression.type property, as the documentation's examples intend. Kafka's tool overwrites it with
+    // `none`.
     if options.has("compression-codec") {
         let codec = options.value("compression-codec").map_err(told)?.unwrap_or("gzip");
         properties.set("compression.type", codec);
@@ -297,7 +299,7 @@ async fn send(
             }
         }
     }
-    // What was read before a bad line is sent all the same, as Kafka's tool does on its way out.
+    // Like Kafka's tool, send the records that were read before an invalid line.
     let flushed = producer.flush().await;
     answer::of(answer::ACTIONS);
     if good > 0 && flushed.is_ok() {
@@ -308,7 +310,7 @@ async fn send(
     stopped
 }
 
-/// A record that could not be sent is logged, and the tool goes on.
+/// Logs a failed send. The tool continues.
 fn report(
     sent: Result<(), ClientError>,
     topic: &str,

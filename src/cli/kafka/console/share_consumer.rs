@@ -27,7 +27,7 @@ pub(crate) const TOOL: Tool = Tool {
     run,
 };
 
-/// The options, as the table shows them.
+/// The options, in the order of the help table.
 pub const OPTIONS: &[Opt] = &[
     options::BOOTSTRAP_SERVER,
     reading::COMMAND_CONFIG,
@@ -85,7 +85,7 @@ pub fn run(args: &[String], streams: &mut Streams<'_>) -> Result<(), Stop> {
             log4j("ERROR", format!("{}\n{failure}", stopped("Error processing message, terminating")), streams.err)?;
             None
         }
-        // Nothing was begun: there is nothing to count either.
+        // The consumer never started, so no message count is printed.
         Err(End::Setup(failure)) => return Err(unknown(&failure, streams)?),
         Err(End::Fatal(failure)) => Some(failure),
     };
@@ -108,7 +108,7 @@ fn unknown(failure: &Failure, streams: &mut Streams<'_>) -> io::Result<Stop> {
     Ok(Stop::Exit(1))
 }
 
-/// What the command line asks for.
+/// The validated command line.
 struct Plan {
     properties: Properties,
     formatter: Formatter,
@@ -161,7 +161,7 @@ impl Plan {
     }
 }
 
-/// The group, which may be named in three places but must be the same in all.
+/// Returns the group ID, which can be set in three places and must be the same in all of them.
 fn group(options: &Options, file: &Properties, pairs: &[(String, String)]) -> Result<String, Stop> {
     let typed = options.value("group").map_err(Stop::uncaught_option)?;
     let pair = pairs.iter().find(|(key, _)| key == "group.id").map(|(_, value)| value.as_str());
@@ -179,14 +179,14 @@ fn group(options: &Options, file: &Properties, pairs: &[(String, String)]) -> Re
     Ok(named.first().map_or(NAME, |&group| group).to_owned())
 }
 
-/// Why reading ended before its time.
+/// The reason why consuming stopped early.
 enum End {
     Timeout,
-    /// Nobody reads standard output any more.
+    /// The reader closed stdout.
     Closed,
-    /// An error while reading: logged, and the tool ends well all the same.
+    /// A poll error. It is logged, and the tool still exits with 0.
     Poll(Failure),
-    /// An error before the consumer was there.
+    /// An error before the consumer was created.
     Setup(Failure),
     /// A record that cannot be printed.
     Fatal(Failure),
@@ -211,14 +211,14 @@ async fn consume(plan: &Plan, options: &Options, count: &mut u64, streams: &mut 
     let mut consumer = ShareConsumer::subscribe(Cluster::new(config), settings, vec![plan.topic.clone()]);
     let result = match options.number::<i32>("max-messages") {
         Ok(limit) => {
-            // -1 is no limit; what else is not above 0 is reached before the first record.
+            // -1 means no limit. Any other negative value acts like 0.
             let limit = limit.filter(|limit| *limit != -1).map(|limit| u64::try_from(limit).unwrap_or(0));
             let reader = Reader { plan, limit, timeout, rejects_errors: options.has("reject-message-on-error") };
             reader.read(&mut consumer, count, streams).await
         }
         Err(error) => Err(End::Fatal(illegal(error))),
     };
-    // Whether the group hears of it does not change what was printed.
+    // A failure to close does not affect the records that were printed.
     let _ = consumer.close().await;
     result
 }
@@ -262,7 +262,7 @@ impl Reader<'_> {
         Ok(())
     }
 
-    /// Prints records and says what became of them, up to the last one that is wanted.
+    /// Prints and acknowledges records until the message limit is reached.
     fn print(
         &self,
         records: &ShareRecords,
@@ -324,7 +324,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_command_line_is_judged_in_kafkas_words() {
+    fn usage_errors_match_kafka() {
         for (line, expected) in [
             ("", ABOUT),
             ("--bootstrap-server a:1", "--topic is a required argument"),
@@ -345,7 +345,7 @@ mod tests {
     }
 
     #[test]
-    fn the_group_has_a_name_of_its_own_and_must_be_one() {
+    fn group_id_has_a_default_and_must_not_conflict() {
         let read = |line: &str, pairs: &[(String, String)]| {
             let args: Vec<String> = line.split_whitespace().map(str::to_owned).collect();
             group(&parse(OPTIONS, &args).unwrap(), &Properties::default(), pairs)

@@ -1,50 +1,54 @@
-//! Command-line parsing the way argparse4j 0.7.0 does it, for those of Kafka's tools that use it.
+//! A command-line parser that behaves like argparse4j 0.7.0, which some of Kafka's tools use.
 //!
-//! What matters to scripts: an unambiguous beginning of a long option stands for it; `--name value` and `--name=value`
-//! are one; values are converted as they are met, the last one of an option wins; a word that belongs to no option is
-//! an error; usage and error go to stderr in argparse4j's layout, help to stdout.
+//! Scripts can rely on this behavior:
+//!
+//! - A long option can be abbreviated to an unambiguous prefix.
+//! - `--name value` and `--name=value` are equivalent.
+//! - Values are converted during parsing, and the last value of an option wins.
+//! - An argument that belongs to no option is an error.
+//! - Usage and errors go to stderr in argparse4j's layout, and help goes to stdout.
 
 mod help;
 
 pub(crate) use self::help::{HELP_INDENT, did_you_mean, wrap};
 
-/// One option.
+/// The definition of an option.
 #[derive(Clone, Copy, Debug)]
 pub struct Argument {
-    /// Its spellings, dashes included; the first stands in the usage.
+    /// The option's names, including dashes. The usage shows the first one.
     pub flags: &'static [&'static str],
-    /// What it takes.
+    /// The values that the option takes.
     pub takes: Takes,
-    /// What stands for its value in usage and help.
+    /// The placeholder for the value in usage and help.
     pub metavar: &'static str,
-    /// Refused when absent.
+    /// Whether the option is required.
     pub required: bool,
-    /// The value when it is absent.
+    /// The default value.
     pub default: Option<&'static str>,
-    /// Belongs to the parser's group of which only one may be given.
+    /// Whether the option is in the parser's mutually exclusive group.
     pub exclusive: bool,
-    /// The heading of the help under which it stands; empty for "optional arguments".
+    /// The help section that lists the option. Empty means "optional arguments".
     pub section: &'static str,
-    /// The words that it may have; any if there are none.
+    /// The allowed values. Empty means any value.
     pub choices: &'static [&'static str],
     /// The description.
     pub help: &'static str,
 }
 
-/// What an option takes after its name.
+/// The values that follow an option's name.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Takes {
-    /// Nothing: it prints the help.
+    /// No value. The option prints the help.
     Help,
-    /// Nothing.
+    /// No value.
     Nothing,
-    /// One word.
+    /// One value.
     One(Type),
-    /// One word or more, up to the next option.
+    /// One or more values, up to the next option.
     Words,
 }
 
-/// What a word is converted to, by its name in Java.
+/// The Java type that a value is converted to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Type {
     /// Any text.
@@ -60,7 +64,7 @@ pub enum Type {
 }
 
 impl Argument {
-    /// `-h`, which every parser has first.
+    /// `-h`, the first option of every parser.
     pub const HELP: Argument =
         Argument { help: "show this help message and exit", ..Argument::new(&["-h", "--help"], Takes::Help, "") };
 
@@ -78,57 +82,57 @@ impl Argument {
         }
     }
 
-    /// An option with one value.
+    /// Creates an option with one value.
     pub const fn one(flags: &'static [&'static str], ty: Type, metavar: &'static str, help: &'static str) -> Argument {
         Argument { help, ..Argument::new(flags, Takes::One(ty), metavar) }
     }
 
-    /// An option that takes nothing, and whose default the help does not show.
+    /// Creates an option that takes no value and shows no default in the help.
     pub const fn switch(flags: &'static [&'static str], help: &'static str) -> Argument {
         Argument { help, ..Argument::new(flags, Takes::Nothing, "") }
     }
 
-    /// Stands under a heading of its own in the help.
+    /// Lists the option under `section` in the help.
     pub const fn under(mut self, section: &'static str) -> Argument {
         self.section = section;
         self
     }
 
-    /// An option with one value or more.
+    /// Creates an option with one or more values.
     pub const fn words(flags: &'static [&'static str], metavar: &'static str, help: &'static str) -> Argument {
         Argument { help, ..Argument::new(flags, Takes::Words, metavar) }
     }
 
-    /// An option that takes nothing; false by default.
+    /// Creates an option that takes no value and defaults to false.
     pub const fn flag(flags: &'static [&'static str], help: &'static str) -> Argument {
         Argument { help, default: Some("false"), ..Argument::new(flags, Takes::Nothing, "") }
     }
 
-    /// Refused when absent.
+    /// Makes the option required.
     pub const fn required(mut self) -> Argument {
         self.required = true;
         self
     }
 
-    /// The value when it is absent.
+    /// Sets the default value.
     pub const fn or(mut self, default: &'static str) -> Argument {
         self.default = Some(default);
         self
     }
 
-    /// One of these words, as Java prints them.
+    /// Restricts the value to `choices`, which are spelled as Java prints them.
     pub const fn among(mut self, choices: &'static [&'static str]) -> Argument {
         self.choices = choices;
         self
     }
 
-    /// Belongs to the group of which exactly one must be given.
+    /// Adds the option to the mutually exclusive group.
     pub const fn exclusive(mut self) -> Argument {
         self.exclusive = true;
         self
     }
 
-    /// As messages name it.
+    /// Returns the name used in error messages.
     fn name(&self) -> String {
         self.flags.join("/")
     }
@@ -159,46 +163,46 @@ impl Argument {
     }
 }
 
-/// Reads a number as `Double.valueOf` does: blanks around it and a type's letter behind it do not matter.
+/// Parses a number like `Double.valueOf`, which ignores surrounding whitespace and a type suffix.
 pub fn double(text: &str) -> Option<f64> {
     let text = text.trim();
     let number = text.strip_suffix(['d', 'D', 'f', 'F']).unwrap_or(text);
     match number.trim_start_matches(['+', '-']) {
-        // Spellings of Rust that Java does not know.
+        // Rust accepts these spellings, but Java does not.
         word if word.starts_with(['i', 'I', 'n', 'N']) && !matches!(word, "Infinity" | "NaN") => None,
         _ => number.parse().ok(),
     }
 }
 
-/// A tool's options and what its help says.
+/// A tool's options and help text.
 #[derive(Clone, Copy, Debug)]
 pub struct Parser {
-    /// The program's name.
+    /// The program name.
     pub prog: &'static str,
-    /// What it is for.
+    /// The description in the help.
     pub description: &'static str,
-    /// The options in the order of the usage, [`Argument::HELP`] first.
+    /// The options in usage order, starting with [`Argument::HELP`].
     pub arguments: &'static [Argument],
-    /// The group of options of which only one may be given.
+    /// The mutually exclusive group.
     pub group: Group,
-    /// What stands in the usage between the program's name and the options: the way to a sub-command.
+    /// Usage text between the program name and the options, which leads up to a subcommand.
     pub before: &'static [&'static str],
-    /// What stands in the usage behind the options.
+    /// Usage text after the options.
     pub after: &'static [&'static str],
 }
 
-/// The group of options that exclude each other.
+/// The kind of mutually exclusive option group that a parser has.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Group {
-    /// There is none.
+    /// No group.
     None,
-    /// One of them may be given.
+    /// At most one of the options may be given.
     Optional,
-    /// One of them must be given.
+    /// Exactly one of the options must be given.
     Required,
-    /// One of them must be given, and the help shows them apart, under this description.
+    /// Like `Required`, and the help lists the options separately under this description.
     Described(&'static str),
-    /// The same under a heading, and the description below it.
+    /// Like `Described`, with a heading above the description.
     Titled(&'static str, &'static str),
 }
 
@@ -208,12 +212,12 @@ impl Group {
     }
 }
 
-/// Why a command line was not taken.
+/// The reason why parsing stopped.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Refused {
-    /// The help was asked for.
+    /// The user requested the help.
     Help,
-    /// What is wrong with it, and the unknown option if that is it.
+    /// An error message, and the unknown option if that was the cause.
     Error(String, Option<String>),
 }
 
@@ -225,22 +229,22 @@ pub struct Namespace {
 }
 
 impl Namespace {
-    /// Whether the option was given.
+    /// Returns whether the option was given.
     pub fn has(&self, flag: &str) -> bool {
         self.found.iter().any(|(name, _)| *name == flag)
     }
 
-    /// The words of an option, the last time it was given.
+    /// Returns the values of the option's last occurrence.
     pub fn words(&self, flag: &str) -> Option<&[String]> {
         self.found.iter().rev().find(|(name, _)| *name == flag).map(|(_, words)| words.as_slice())
     }
 
-    /// The single words of every time that the option was given, in order.
+    /// Returns the values of all occurrences of the option, in order.
     pub fn all<'a>(&'a self, flag: &'a str) -> impl Iterator<Item = &'a str> {
         self.found.iter().filter(move |(name, _)| *name == flag).flat_map(|(_, words)| words).map(String::as_str)
     }
 
-    /// The single word of an option, or its default.
+    /// Returns the option's value, or its default.
     pub fn value(&self, flag: &str) -> Option<&str> {
         match self.words(flag) {
             Some(words) => words.first().map(String::as_str),
@@ -248,13 +252,13 @@ impl Namespace {
         }
     }
 
-    /// The single word as a number; it was judged when it was met.
+    /// Returns the option's value as a number. The parser has already validated it.
     pub fn number<N: std::str::FromStr>(&self, flag: &str) -> Option<N> {
         self.value(flag)?.parse().ok()
     }
 }
 
-/// Whether a word looks like an option. Negative numbers do not.
+/// Returns whether `word` looks like an option. Negative numbers do not.
 fn is_flag(word: &str) -> bool {
     let digits =
         word.strip_prefix('-').is_some_and(|rest| !rest.is_empty() && rest.bytes().all(|b| b.is_ascii_digit()));
@@ -262,18 +266,18 @@ fn is_flag(word: &str) -> bool {
 }
 
 impl Parser {
-    /// Parses the words behind the tool's name.
+    /// Parses the arguments after the tool's name.
     ///
     /// # Errors
-    /// [`Refused`] at the first word that does not fit, or for what is missing.
+    /// Returns [`ParseError`] for the first invalid argument, or for a missing required option.
     pub fn parse(&self, args: &[String]) -> Result<Namespace, Refused> {
         let (namespace, chosen, _) = self.scan(args, false)?;
         self.check_required(&namespace, chosen)?;
         Ok(namespace)
     }
 
-    /// The options up to the end, or up to the first word that is none; whether one of the group is among them, and how
-    /// many words they are.
+    /// Parses options to the end, or to the first positional argument if `stop_at_positional` is set. Also returns
+    /// whether an option of the exclusive group was given, and the number of arguments consumed.
     pub(crate) fn scan(&self, args: &[String], stops_at_words: bool) -> Result<(Namespace, bool, usize), Refused> {
         let refuse = |message: String| Err(Refused::Error(message, None));
         let mut namespace = Namespace { arguments: self.arguments, found: Vec::new() };
@@ -298,7 +302,7 @@ impl Parser {
                 None => (word.as_str(), None),
             };
             let Some(argument) = self.resolve(flag).map_err(|message| Refused::Error(message, None))? else {
-                // `-hx` is -h, and what follows is not looked at any more.
+                // `-hx` means `-h`, and the rest is ignored.
                 if word.starts_with("-h") {
                     return Err(Refused::Help);
                 }
@@ -357,7 +361,7 @@ impl Parser {
         }
     }
 
-    /// The option that a word names, in full or by an unambiguous beginning.
+    /// Finds an option by its full name or an unambiguous prefix.
     fn resolve(&self, flag: &str) -> Result<Option<&'static Argument>, String> {
         if let Some(exact) = self.arguments.iter().find(|a| a.flags.contains(&flag)) {
             return Ok(Some(exact));
@@ -375,7 +379,7 @@ impl Parser {
     }
 
     pub(crate) fn check_required(&self, namespace: &Namespace, chosen: bool) -> Result<(), Refused> {
-        // Of several that are missing argparse4j names the last.
+        // If several options are missing, argparse4j reports the last one.
         if let Some(missing) = self.arguments.iter().rev().find(|a| a.required && !namespace.has(a.flags[0])) {
             return Err(Refused::Error(format!("argument {} is required", missing.name()), None));
         }

@@ -1,49 +1,49 @@
-//! Tools with sub-commands, as argparse4j 0.7.0 parses them: options, a word that names the command, its own options.
+//! Subcommand parsing as in argparse4j 0.7.0: global options, then the subcommand name, then its options.
 
 use std::fmt::Write as _;
 
 use crate::grammar::argparse::{HELP_INDENT, Namespace, Parser, Refused, did_you_mean, wrap};
 use crate::grammar::usage::{Stop, Streams};
 
-/// A tool of several commands.
+/// A tool with subcommands.
 #[derive(Clone, Copy, Debug)]
 pub struct Commands {
-    /// The options before the command.
+    /// The options before the subcommand.
     pub parser: Parser,
-    /// The commands, in the order of the help.
+    /// The subcommands, in help order.
     pub commands: &'static [Command],
 }
 
-/// One of the commands.
+/// A subcommand.
 #[derive(Clone, Copy, Debug)]
 pub struct Command {
-    /// The word.
+    /// The subcommand name.
     pub name: &'static str,
-    /// What the tool's help says of it.
+    /// The summary in the tool's help.
     pub help: &'static str,
-    /// Its options.
+    /// The subcommand's options.
     pub parser: Parser,
 }
 
 /// A parsed command line.
 #[derive(Clone, Debug)]
 pub struct Line {
-    /// The command's name.
+    /// The subcommand name.
     pub command: &'static str,
-    /// The options before it.
+    /// The options before the subcommand.
     pub before: Namespace,
-    /// The options behind it.
+    /// The options after the subcommand.
     pub own: Namespace,
 }
 
-/// Why there is nothing to run.
+/// The reason why parsing produced no subcommand to run.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Declined {
-    /// This help was asked for.
+    /// The user requested this help text.
     Help(String),
-    /// The command line is wrong.
+    /// The command line is invalid.
     Wrong {
-        /// What is wrong, in one sentence.
+        /// The error message.
         message: String,
         /// Usage and error as argparse4j prints them.
         text: String,
@@ -51,10 +51,10 @@ pub enum Declined {
 }
 
 impl Declined {
-    /// Prints help to stdout or the error to stderr, as tools do that leave it to argparse4j.
+    /// Prints the help to stdout or the error to stderr, like argparse4j's default handler.
     ///
     /// # Errors
-    /// Always: it is how the tool stops.
+    /// Always returns the [`Stop`] that ends the tool.
     pub fn stop<T>(self, help_exit: u8, streams: &mut Streams<'_>) -> Result<T, Stop> {
         match self {
             Declined::Help(text) => {
@@ -67,7 +67,7 @@ impl Declined {
 }
 
 impl Commands {
-    /// Parses the words behind the tool's name.
+    /// Parses the arguments after the tool's name.
     pub fn parse(&self, args: &[String]) -> Result<Line, Declined> {
         let (before, chosen, at) = self.parser.scan(args, true).map_err(|refused| self.declined(refused))?;
         let Some(word) = args.get(at) else { return Err(self.wrong("too few arguments".to_owned())) };
@@ -101,10 +101,10 @@ impl Commands {
         self.declined(Refused::Error(message, None))
     }
 
-    /// The tool's help.
+    /// Returns the tool's help text.
     pub fn help(&self) -> String {
         let names: Vec<&str> = self.commands.iter().map(|command| command.name).collect();
-        // A tool that has a word of its own for its commands heads them with it, too.
+        // If the tool has its own placeholder for subcommands, it also heads the list.
         let mut list = match self.parser.after.first() {
             Some(word) if !word.starts_with('{') => format!("\ncommands:\n  {word}\n"),
             _ => format!("\npositional arguments:\n  {{{}}}\n", names.join(",")),
@@ -173,14 +173,14 @@ mod tests {
     }
 
     #[test]
-    fn options_stand_before_and_behind_the_command() {
+    fn parses_options_before_and_after_the_subcommand() {
         let line = parsed("--server a:1 look -f x=1 --feat y=2").unwrap();
         assert_eq!((line.command, line.before.value("--server")), ("look", Some("a:1")));
         assert_eq!(line.own.all("--feature").collect::<Vec<_>>(), ["x=1", "y=2"]);
     }
 
     #[test]
-    fn what_is_missing_or_unknown_is_named_with_the_usage_it_belongs_to() {
+    fn errors_include_the_matching_usage() {
         assert_eq!(message(""), "too few arguments");
         assert_eq!(message("look"), "one of the arguments --server --controller is required");
         assert_eq!(message("--server a:1 frob"), "invalid choice: 'frob' (choose from 'look', 'change')");

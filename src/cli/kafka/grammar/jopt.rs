@@ -1,8 +1,12 @@
-//! Command-line parsing the way jopt-simple 5.0.4 does it with abbreviations off, which is how Kafka's tools use it.
+//! A command-line parser that behaves like jopt-simple 5.0.4 with abbreviations disabled, as in Kafka's tools.
 //!
-//! What matters to scripts: `--name value`, `--name=value` and `-name value` are one; a required argument always takes
-//! the next word, even one that begins with a dash; an optional argument takes it only if it does not look like an
-//! option; values are converted when they are read, not when they are parsed; stray words are kept and ignored.
+//! Scripts can rely on this behavior:
+//!
+//! - `--name value`, `--name=value` and `-name value` are equivalent.
+//! - A required argument always consumes the next word, even if it starts with a dash.
+//! - An optional argument consumes the next word only if it does not look like an option.
+//! - Values are converted when they are read, not during parsing.
+//! - Non-option arguments are kept and ignored.
 
 use crate::answer;
 use std::fmt;
@@ -16,28 +20,28 @@ pub struct Opt {
     pub name: &'static str,
     /// One or more sentences for the option table; `\n` starts a new line there.
     pub description: &'static str,
-    /// Whether and what it takes.
+    /// The argument that the option takes.
     pub arg: Arg,
     /// The value when the option is absent, or present without its optional argument.
     pub default: Option<&'static str>,
-    /// When not empty, the option is refused unless one of these is present.
+    /// If not empty, the option is rejected unless one of these options is present.
     pub only_with: &'static [&'static str],
-    /// Accepted, but left out of the option table.
+    /// Whether the option is left out of the option table. It is still accepted.
     pub hidden: bool,
 }
 
-/// What an option takes after its name.
+/// The argument that follows an option's name.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Arg {
-    /// Nothing; a value given with `=` is dropped.
+    /// No argument. A value given with `=` is ignored.
     None,
-    /// Exactly one word.
+    /// Exactly one value.
     Required(Type, &'static str),
-    /// A word, if the next one does not look like an option.
+    /// An optional value, consumed if the next word does not look like an option.
     Optional(Type, &'static str),
 }
 
-/// What an argument is converted to; the names are those that Java's table shows.
+/// The type that an argument is converted to, named as in Java's option table.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Type {
     /// Any text.
@@ -49,7 +53,7 @@ pub enum Type {
 }
 
 impl Type {
-    /// The class name in the option table.
+    /// Returns the class name shown in the option table.
     pub const fn name(self) -> &'static str {
         match self {
             Type::String => "String",
@@ -72,73 +76,73 @@ impl Opt {
         Opt { name, description, arg, default: None, only_with: &[], hidden: false }
     }
 
-    /// An option that takes nothing.
+    /// Creates an option that takes no value.
     pub const fn flag(name: &'static str, description: &'static str) -> Opt {
         Opt::new(name, Arg::None, description)
     }
 
-    /// An option with one value; `placeholder` may be empty.
+    /// Creates an option with one value. `placeholder` may be empty.
     pub const fn required(name: &'static str, ty: Type, placeholder: &'static str, description: &'static str) -> Opt {
         Opt::new(name, Arg::Required(ty, placeholder), description)
     }
 
-    /// An option that may have a value.
+    /// Creates an option with an optional value.
     pub const fn optional(name: &'static str, ty: Type, placeholder: &'static str, description: &'static str) -> Opt {
         Opt::new(name, Arg::Optional(ty, placeholder), description)
     }
 
-    /// The value to use when none is given.
+    /// Sets the default value.
     pub const fn or(mut self, default: &'static str) -> Opt {
         self.default = Some(default);
         self
     }
 
-    /// Refused unless one of `names` is present (jopt-simple's `availableIf`).
+    /// Rejects the option unless one of `names` is present (jopt-simple's `availableIf`).
     pub const fn only_with(mut self, names: &'static [&'static str]) -> Opt {
         self.only_with = names;
         self
     }
 
-    /// Accepted, but not shown.
+    /// Hides the option from the option table.
     pub const fn hidden(mut self) -> Opt {
         self.hidden = true;
         self
     }
 }
 
-/// What jopt-simple's exceptions say; the texts are part of the contract.
+/// The exceptions of jopt-simple. The messages must match exactly.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum OptionError {
-    /// No option of that name.
+    /// The option is unknown.
     #[error("{0} is not a recognized option")]
     Unrecognized(String),
-    /// The command line ended where a value was due.
+    /// The command line ended before the option's value.
     #[error("Option {0} requires an argument")]
     MissingArgument(String),
-    /// A single value was asked for and several are there.
+    /// The tool expects one value, but several were given.
     #[error("Found multiple arguments for option {0}, but you asked for only one")]
     MultipleArguments(String),
     /// The value is not of the option's type.
     #[error("Cannot parse argument '{value}' of option {option}")]
     Conversion {
-        /// What was typed.
+        /// The value as given.
         value: String,
         /// The option's name.
         option: String,
     },
-    /// The option needs another one that is not there.
+    /// The option requires another option, which is missing.
     #[error("Option(s) [{0}] are unavailable given other options on the command line")]
     Unavailable(String),
 }
 
 impl OptionError {
-    /// Tells that the command line is at fault, whatever the tool makes of it.
+    /// Records a usage error, regardless of how the tool handles it.
     fn told(self) -> OptionError {
         answer::usage();
         self
     }
 
-    /// The simple name of the Java exception, for tools that let it reach the top.
+    /// Returns the simple name of the Java exception, for tools that do not catch it.
     pub const fn exception(&self) -> &'static str {
         match self {
             OptionError::Unrecognized(_) => "UnrecognizedOptionException",
@@ -158,11 +162,11 @@ pub struct Options {
     stray: Vec<String>,
 }
 
-/// Parses `args` by `table`. Every table must list `help` and `version` (see [`crate::grammar::usage::COMMON`]): with either of
-/// them present, the "only with" rules are not applied.
+/// Parses `args` against `table`. Every table must list `help` and `version` (see [`crate::grammar::usage::COMMON`]).
+/// If either is present, the [`Opt::only_with`] rules are skipped.
 ///
 /// # Errors
-/// An unknown option, a missing value, an option without its companion.
+/// Fails on an unknown option, a missing value, or an option that requires another one.
 pub fn parse(table: &'static [Opt], args: &[String]) -> Result<Options, OptionError> {
     scan(table, args).map_err(OptionError::told)
 }
@@ -181,7 +185,8 @@ fn scan(table: &'static [Opt], args: &[String]) -> Result<Options, OptionError> 
             continue;
         };
         let Some(opt) = find(name) else {
-            // A single dash opens a cluster of one-letter options; Kafka's tools have none, so the first letter is it.
+            // A single dash starts a group of one-letter options. Kafka's tools have none, so the first letter is the
+            // unknown option.
             let unknown = if word.starts_with("--") { name.to_owned() } else { word.chars().skip(1).take(1).collect() };
             return Err(OptionError::Unrecognized(unknown));
         };
@@ -226,7 +231,7 @@ impl Options {
             .filter(|opt| !opt.only_with.iter().any(|name| self.has(name)))
             .map(|opt| opt.name)
             .collect();
-        // Named in the order in which Java's hash map of rules yields them.
+        // List them in the iteration order of Java's hash map of rules.
         lonely.sort_rows_by_key(|name| {
             let hash = java_string_hash(name).wrapping_add(31) as u32;
             (hash ^ (hash >> 16)) & 15
@@ -234,30 +239,30 @@ impl Options {
         if lonely.is_empty() { Ok(()) } else { Err(OptionError::Unavailable(lonely.join(", "))) }
     }
 
-    /// Whether the option was given.
+    /// Returns whether the option was given.
     pub fn has(&self, name: &str) -> bool {
         self.found.iter().any(|(opt, _)| opt.name == name)
     }
 
-    /// The names of the options that were given, in the order of the command line.
+    /// Returns the names of the given options, in command-line order.
     pub fn given_names(&self) -> impl Iterator<Item = &'static str> {
         self.found.iter().map(|(opt, _)| opt.name)
     }
 
-    /// The words that belong to no option, which most tools ignore.
+    /// Returns the non-option arguments, which most tools ignore.
     pub fn stray(&self) -> &[String] {
         &self.stray
     }
 
-    /// The table it was parsed by.
+    /// Returns the option table used for parsing.
     pub const fn table(&self) -> &'static [Opt] {
         self.table
     }
 
-    /// The single value of a text option, or its default.
+    /// Returns the value of a string option, or its default.
     ///
     /// # Errors
-    /// When it was given more than once.
+    /// Fails if the option was given more than once.
     pub fn value<'a>(&'a self, name: &'a str) -> Result<Option<&'a str>, OptionError> {
         let mut values = self.given(name);
         match (values.next(), values.next()) {
@@ -267,7 +272,7 @@ impl Options {
         }
     }
 
-    /// Every value given, in order; the default alone when there is none.
+    /// Returns all values of the option in order, or its default if there are none.
     pub fn values<'a>(&'a self, name: &'a str) -> Vec<&'a str> {
         let given: Vec<&str> = self.given(name).collect();
         if given.is_empty() {
@@ -277,10 +282,10 @@ impl Options {
         }
     }
 
-    /// The single value as a number.
+    /// Returns the option's value as a number.
     ///
     /// # Errors
-    /// When it was given more than once, or is no such number.
+    /// Fails if the option was given more than once, or if the value is not a valid `N`.
     pub fn number<N: std::str::FromStr>(&self, name: &str) -> Result<Option<N>, OptionError> {
         let Some(text) = self.value(name)? else { return Ok(None) };
         match text.parse() {
@@ -295,7 +300,7 @@ impl Options {
 }
 
 impl fmt::Display for Opt {
-    /// As Kafka's messages name an option: `[topic]`.
+    /// Formats the option as in Kafka's messages: `[topic]`.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "[{}]", self.name)
     }
@@ -321,7 +326,7 @@ mod tests {
     }
 
     #[test]
-    fn three_spellings_of_a_value_are_one() {
+    fn accepts_all_value_syntaxes() {
         for line in ["--topic t", "--topic=t", "-topic t", "-topic=t", "stray --topic t words"] {
             assert_eq!(parsed(line).unwrap().value("topic").unwrap(), Some("t"), "{line}");
         }
@@ -335,7 +340,7 @@ mod tests {
     }
 
     #[test]
-    fn an_optional_argument_leaves_options_alone() {
+    fn optional_argument_does_not_consume_options() {
         let options = parsed("--state --describe").unwrap();
         assert!(options.has("state") && options.has("describe"));
         assert_eq!(options.value("state").unwrap(), None);
@@ -343,13 +348,13 @@ mod tests {
     }
 
     #[test]
-    fn abbreviations_are_not_options() {
+    fn rejects_abbreviations() {
         assert_eq!(parsed("--top t").unwrap_err().to_string(), "top is not a recognized option");
         assert_eq!(parsed("-xyz").unwrap_err().to_string(), "x is not a recognized option");
     }
 
     #[test]
-    fn a_value_is_judged_when_it_is_read() {
+    fn validates_values_when_they_are_read() {
         let options = parsed("--shift-by ten --topic a --topic b").unwrap();
         assert_eq!(
             options.number::<i64>("shift-by").unwrap_err().to_string(),
@@ -364,7 +369,7 @@ mod tests {
     }
 
     #[test]
-    fn a_companion_is_demanded_unless_help_is_asked_for() {
+    fn enforces_option_dependencies_unless_help_is_requested() {
         assert_eq!(
             parsed("--members").unwrap_err().to_string(),
             "Option(s) [members] are unavailable given other options on the command line"
@@ -374,7 +379,7 @@ mod tests {
     }
 
     #[test]
-    fn a_missing_value_and_the_terminator() {
+    fn handles_missing_value_and_terminator() {
         assert_eq!(parsed("--topic").unwrap_err().to_string(), "Option topic requires an argument");
         assert!(!parsed("-- --describe").unwrap().has("describe"));
     }

@@ -1,4 +1,4 @@
-//! Options that tools of every kind have, in the same words.
+//! Options shared by many tools.
 
 use crate::grammar::jopt::{Opt, Type};
 

@@ -1,12 +1,13 @@
-//! Flags that Kafka's tools had once, and that runbooks still have: they are refused as Kafka refuses them, with a hint below.
+//! Flags that were removed from Kafka's tools but still appear in runbooks. They are rejected with Kafka's error,
+//! followed by a hint.
 
 use crate::grammar::usage::Stop;
 
-/// A flag that is gone from some tools.
+/// A flag that was removed from some tools.
 struct Removed {
     flag: &'static str,
     tools: &'static [&'static str],
-    /// The first release without it.
+    /// The first release without the flag.
     since: &'static str,
     instead: &'static str,
 }
@@ -64,7 +65,7 @@ const REMOVED: &[Removed] = &[
     gone("execute", &["kafka-streams-application-reset"], "3.0", "leave it out, or write --dry-run to change nothing"),
 ];
 
-/// Adds below what a tool says of a flag that it does not know what to write today, if it knew it once.
+/// Appends a hint to an unknown-option error if the tool used to have that flag.
 pub(crate) fn explained(tool: &str, args: &[String], stop: Stop) -> Stop {
     let with = |text: String| match hint(tool, args, &text) {
         Some(hint) => format!("{text}\n{hint}"),
@@ -92,7 +93,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn no_tool_knows_a_flag_that_is_gone() {
+    fn no_tool_accepts_a_removed_flag() {
         for gone in REMOVED {
             for tool in gone.tools {
                 assert!(crate::names().any(|name| name == *tool), "{tool}");
@@ -103,7 +104,7 @@ mod tests {
     }
 
     #[test]
-    fn only_an_unknown_flag_is_explained() {
+    fn adds_hint_only_to_unknown_option_errors() {
         let said = |tool: &str, line: &str, text: &str| {
             let args: Vec<String> = line.split(' ').map(str::to_owned).collect();
             match explained(tool, &args, Stop::Usage(text.to_owned())) {

@@ -1,5 +1,5 @@
-//! The checks and the option table that Kafka's jopt tools share (`org.apache.kafka.server.util.CommandLineUtils`), and
-//! the ways a tool stops.
+//! Option checks and the option table of Kafka's jopt-simple tools (`org.apache.kafka.server.util.CommandLineUtils`),
+//! and the ways in which a tool can exit.
 
 use std::io::{self, Write};
 
@@ -7,34 +7,34 @@ use crate::answer;
 use crate::grammar::jopt::{Arg, Opt, OptionError, Options};
 use logbus_model::SortRows as _;
 
-/// The options that every tool has (`CommandDefaultOptions`).
+/// `--help`, which every tool has (`CommandDefaultOptions`).
 pub const HELP: Opt = Opt::flag("help", "Show this table.");
-/// Beside [`HELP`].
+/// `--version`, which every tool has.
 pub const VERSION: Opt = Opt::flag("version", "Show the version of Apache Kafka that the tool speaks for.");
 
-/// The release whose tools these are: `--version` prints it, because runbooks compare it.
+/// The Kafka release that these tools match. `--version` prints it, because runbooks check it.
 pub const KAFKA_VERSION: &str = "4.4.0";
-/// The commit of that release, which one of the tools prints beside it.
+/// The commit of that release, which `kafka-transactions` prints with the version.
 pub const KAFKA_COMMIT: &str = "1156b2752aaa28ea";
 
-/// Where a tool writes. A pair of buffers in tests.
+/// The output streams of a tool. Tests use buffers.
 pub struct Streams<'a> {
-    /// The answer.
+    /// Standard output.
     pub out: &'a mut dyn Write,
-    /// The talk.
+    /// Standard error.
     pub err: &'a mut dyn Write,
 }
 
-/// Why a tool stopped before its end.
+/// The reason why a tool exits early.
 #[derive(Debug)]
 pub enum Stop {
-    /// The message and the option table on stderr, exit 1 (`CommandLineUtils.printUsageAndExit`).
+    /// Prints the message and the option table to stderr, and exits with 1 (`CommandLineUtils.printUsageAndExit`).
     Usage(String),
-    /// One or more lines on stderr, exit 1.
+    /// Prints the message to stderr, and exits with 1.
     Failure(String),
-    /// Everything is said; this exit code.
+    /// Exits with this code, without further output.
     Exit(u8),
-    /// The streams are gone.
+    /// An I/O error, usually a closed output stream.
     Io(io::Error),
 }
 
@@ -45,24 +45,24 @@ impl From<io::Error> for Stop {
 }
 
 impl Stop {
-    /// What Java prints when an exception leaves `main`.
+    /// Formats an error like an exception that escapes Java's `main`.
     pub fn uncaught(exception: &str, message: impl std::fmt::Display) -> Stop {
         let message = message.to_string();
         let colon = if message.is_empty() { "" } else { ": " };
         Stop::Failure(format!("Exception in thread \"main\" {exception}{colon}{message}"))
     }
 
-    /// The same for an option error.
+    /// Like [`Stop::uncaught`], for an option error.
     pub fn uncaught_option(error: OptionError) -> Stop {
         Stop::uncaught(&format!("joptsimple.{}", error.exception()), error)
     }
 
-    /// An option error with the table behind it, as the tools print it that catch their parser's exception.
+    /// Formats an option error followed by the option table, like tools that catch the parser's exception.
     pub fn usage_option(error: OptionError) -> Stop {
         Stop::Usage(error.to_string())
     }
 
-    /// Says what is left to say and gives the exit code.
+    /// Prints the error, if there is one, and returns the exit code.
     pub fn finish(&self, table: &[Opt], streams: &mut Streams<'_>) -> u8 {
         let said = match self {
             Stop::Usage(message) => writeln!(streams.err, "{message}").and_then(|()| print_table(table, streams.err)),
@@ -71,7 +71,7 @@ impl Stop {
         };
         match self {
             Stop::Exit(code) => *code,
-            // A reader that went away is not a failure of the tool: Java's print streams never notice it.
+            // A closed pipe is not a failure, because Java's print streams ignore write errors.
             Stop::Io(error) if error.kind() == io::ErrorKind::BrokenPipe => 0,
             _ if said.is_err() => 1,
             _ => 1,
@@ -79,10 +79,11 @@ impl Stop {
     }
 }
 
-/// `--help` and no words at all print the table and exit 1; `--version` prints the version and exits 0.
+/// Handles `--help` and an empty command line, which print the option table and exit with 1, and `--version`, which
+/// prints the version and exits with 0.
 ///
 /// # Errors
-/// [`Stop`] when one of the two was asked for.
+/// Returns [`Stop`] in each of these cases.
 pub fn help_or_version(
     options: &Options,
     nothing_given: bool,
@@ -102,7 +103,7 @@ pub fn help_or_version(
     Ok(())
 }
 
-/// Refuses a command line without `name`.
+/// Fails unless every option in `names` is present.
 pub fn require(options: &Options, names: &[&str]) -> Result<(), Stop> {
     match names.iter().find(|name| !options.has(name)) {
         Some(name) => Err(Stop::Usage(format!("Missing required argument \"[{name}]\""))),
@@ -110,7 +111,7 @@ pub fn require(options: &Options, names: &[&str]) -> Result<(), Stop> {
     }
 }
 
-/// Refuses `used` beside any of `others`.
+/// Fails if `used` is combined with any of `others`.
 pub fn forbid(options: &Options, used: &str, others: &[&str]) -> Result<(), Stop> {
     if !options.has(used) {
         return Ok(());
@@ -121,10 +122,10 @@ pub fn forbid(options: &Options, used: &str, others: &[&str]) -> Result<(), Stop
     }
 }
 
-/// The name under which an option was given that has an old one too; the new one if it was not given.
+/// Returns the name that was used for an option that also has a deprecated name. Defaults to the new name.
 ///
 /// # Errors
-/// The usage message when it was given under both.
+/// Returns a usage error if both names were used.
 pub fn name_in_use(options: &Options, new: &'static str, old: &'static str) -> Result<&'static str, Stop> {
     match (options.has(new), options.has(old)) {
         (true, true) => Err(Stop::Usage(format!("Options --{new} and --{old} cannot be specified together."))),
@@ -133,22 +134,22 @@ pub fn name_in_use(options: &Options, new: &'static str, old: &'static str) -> R
     }
 }
 
-/// The same for tools that name the old name first when both were given.
+/// Like [`name_in_use`], for tools whose error message lists the old name first.
 ///
 /// # Errors
-/// As [`name_in_use`].
+/// See [`name_in_use`].
 pub fn name_in_use_old_first(options: &Options, old: &'static str, new: &'static str) -> Result<&'static str, Stop> {
-    // Whichever comes first in the message, the new name stands when neither was given.
+    // The new name is still the default when neither was given.
     if options.has(new) { name_in_use(options, old, new) } else { name_in_use(options, new, old) }
 }
 
-/// Writes a line as log4j does in the tools' own layout.
+/// Writes a log line in the log4j layout of Kafka's tools.
 pub fn log4j(level: &str, text: impl std::fmt::Display, err: &mut dyn Write) -> io::Result<()> {
     let now = jiff::Zoned::now().strftime("%Y-%m-%d %H:%M:%S,%3f").to_string();
     writeln!(err, "[{now}] {level} {text}")
 }
 
-/// Demands exactly one of `names`.
+/// Fails unless exactly one of `names` is present.
 pub fn exactly_one_of(options: &Options, names: &[&str]) -> Result<(), Stop> {
     if names.iter().filter(|name| options.has(name)).count() == 1 {
         return Ok(());
@@ -157,8 +158,8 @@ pub fn exactly_one_of(options: &Options, names: &[&str]) -> Result<(), Stop> {
     Err(Stop::Usage(format!("Exactly one of the following arguments is required: {}", list.join(", "))))
 }
 
-/// Reads repeated `key=value` words (`CommandLineUtils.parseKeyValueArgs`): a word without `=` is a key whose value is
-/// empty.
+/// Parses `key=value` arguments (`CommandLineUtils.parseKeyValueArgs`). An argument without `=` is a key with an empty
+/// value.
 pub fn key_values(words: &[&str]) -> Vec<(String, String)> {
     let pair = |word: &&str| {
         let (key, value) = word.split_once('=').unwrap_or((word, ""));
@@ -167,7 +168,8 @@ pub fn key_values(words: &[&str]) -> Vec<(String, String)> {
     words.iter().map(pair).collect()
 }
 
-/// The table of options as jopt-simple's default formatter lays it out: two columns in 80, hanging indent of two.
+/// Prints the option table like jopt-simple's default formatter: two columns in 80 characters, with a hanging indent of
+/// two.
 pub fn print_table(table: &[Opt], out: &mut dyn Write) -> io::Result<()> {
     const WIDTH: usize = 80;
     const GAP: usize = 2;
@@ -210,7 +212,7 @@ fn right_cell(opt: &Opt) -> String {
     }
 }
 
-/// Breaks after blanks and hyphens, and inside dotted names; every line after the first is indented by two.
+/// Wraps text after spaces and hyphens, and inside dotted names. Continuation lines are indented by two spaces.
 fn wrap(text: &str, width: usize) -> Vec<String> {
     let mut lines = Vec::new();
     for paragraph in text.trim().split('\n') {
@@ -229,7 +231,7 @@ fn wrap(text: &str, width: usize) -> Vec<String> {
     lines
 }
 
-/// Splits text where a line may end, as Java's `BreakIterator` finds the places.
+/// Splits text at the possible line breaks, like Java's `BreakIterator`.
 pub(crate) fn pieces(text: &str) -> impl Iterator<Item = &str> {
     let mut rest = text;
     std::iter::from_fn(move || {
@@ -284,7 +286,7 @@ mod tests {
     }
 
     #[test]
-    fn the_checks_speak_as_kafka_does() {
+    fn option_check_messages_match_kafka() {
         assert_eq!(usage(require(&options(&[]), &["topic"])), "Missing required argument \"[topic]\"");
         assert_eq!(
             usage(forbid(&options(&["--topic", "t", "--list"]), "topic", &["codec", "list"])),
@@ -299,7 +301,7 @@ mod tests {
     }
 
     #[test]
-    fn an_option_has_one_name_at_a_time() {
+    fn rejects_old_and_new_option_name_together() {
         assert_eq!(name_in_use(&options(&[]), "topic", "codec").unwrap(), "topic");
         assert_eq!(name_in_use(&options(&["--codec", "x"]), "topic", "codec").unwrap(), "codec");
         let both = name_in_use(&options(&["--codec", "x", "--topic", "t"]), "topic", "codec");
@@ -307,7 +309,7 @@ mod tests {
     }
 
     #[test]
-    fn the_table_is_laid_out_as_jopt_simple_lays_it_out() {
+    fn option_table_matches_jopt_simple() {
         let mut text = Vec::new();
         print_table(TABLE, &mut text).unwrap();
         let text = String::from_utf8(text).unwrap();

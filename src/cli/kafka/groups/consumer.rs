@@ -1,6 +1,6 @@
 //! `kafka-consumer-groups.sh` (`org.apache.kafka.tools.consumer.group.ConsumerGroupCommand`).
 //!
-//! Options and rules are here; what each action prints is in `groups_text`.
+//! This module has the options and actions. `consumer_text` formats the output.
 
 use std::collections::BTreeMap;
 use std::io::Write;
@@ -38,7 +38,7 @@ pub(crate) const TOOL: Tool = Tool {
     run,
 };
 
-/// The options, as the table shows them.
+/// The options, in the order of the help table.
 pub const OPTIONS: &[Opt] = &[
     Opt::flag("all-groups", "Every consumer group."),
     Opt::flag("all-topics", "With --reset-offsets: every topic that the group has committed."),
@@ -102,7 +102,7 @@ const ABOUT: &str = "This tool helps to list, describe, delete and manage the of
 const ACTIONS: [&str; 6] = ["list", "describe", "delete", "reset-offsets", "delete-offsets", "validate-regex"];
 const NOT_EXECUTED: &str = "WARN: No action will be performed as the --execute option is missing. In version 5.0, this command will require either --dry-run or --execute to be specified. You should add the --dry-run option explicitly if you are scripting this command and want to keep the current default behavior without prompting.";
 
-/// The kind of described groups.
+/// The document kind for described groups.
 pub(crate) const DESCRIBED: &str = "described-groups";
 
 /// Runs the tool.
@@ -148,7 +148,7 @@ pub fn run(args: &[String], streams: &mut Streams<'_>) -> Result<(), Stop> {
     match done {
         Ok(()) => Ok(()),
         Err(ActionError::Stop(stop)) => Err(stop),
-        // What goes wrong on the way is said, and the tool still ends with 0.
+        // Like Kafka's tool, print the error and still exit with 0.
         Err(ActionError::Failed(failure)) => {
             let cause = failure.message.lines().next().unwrap_or_default();
             writeln!(streams.out, "\nError: Executing consumer group command failed due to {cause}")?;
@@ -159,7 +159,7 @@ pub fn run(args: &[String], streams: &mut Streams<'_>) -> Result<(), Stop> {
     }
 }
 
-/// What RE2 says to a pattern, for what the regular expressions here say.
+/// Translates an error message of the `regex` crate to RE2's wording.
 fn re2(why: &str) -> &str {
     match why {
         "unclosed character class" => "missing closing ]",
@@ -178,7 +178,7 @@ fn connect_within(options: &Options, timeout_ms: i64) -> Result<Cluster, Failure
     Ok(Cluster::new(config))
 }
 
-/// The rules between options (`ConsumerGroupCommandOptions.checkArgs`).
+/// Validates option combinations (`ConsumerGroupCommandOptions.checkArgs`).
 fn check(options: &Options, nothing_given: bool, streams: &mut Streams<'_>) -> Result<(), Stop> {
     let has = |name| options.has(name);
     let refuse = |message: String| Err(Stop::Usage(message));
@@ -234,7 +234,7 @@ fn check(options: &Options, nothing_given: bool, streams: &mut Streams<'_>) -> R
     Ok(())
 }
 
-/// Requests about groups begin at their coordinator, which could not be asked for.
+/// Suffix of the Java call name when a group request fails at its first step, FindCoordinator.
 const FIND: &str = "(api=FIND_COORDINATOR)";
 
 async fn act(cluster: &Cluster, options: &Options, streams: &mut Streams<'_>) -> Result<(), ActionError> {
@@ -251,7 +251,7 @@ async fn act(cluster: &Cluster, options: &Options, streams: &mut Streams<'_>) ->
     }
 }
 
-/// Names that `--group` gives, or all consumer groups.
+/// Returns the groups named by `--group`, or all consumer groups.
 async fn chosen(cluster: &Cluster, options: &Options) -> Result<Vec<String>, ActionError> {
     if options.has("all-groups") {
         return Ok(listed(cluster, &[], &[]).await?.into_iter().map(|group| group.group).collect());
@@ -259,7 +259,7 @@ async fn chosen(cluster: &Cluster, options: &Options) -> Result<Vec<String>, Act
     Ok(options.values("group").into_iter().map(str::to_owned).collect())
 }
 
-/// Consumer groups of the classic and the new protocol, in the order of Java's map of results.
+/// Lists groups of the classic and consumer protocols, in the order of Java's result map.
 async fn listed(
     cluster: &Cluster,
     states: &[String],
@@ -337,8 +337,8 @@ async fn describe(cluster: &Cluster, options: &Options, streams: &mut Streams<'_
     Ok(())
 }
 
-/// A group with its offsets, as the native command has it, but for the lag: Kafka's is the end minus the committed offset,
-/// whatever became of the records.
+/// Returns a group and its offsets in the JSON format of the native command, except for the lag. Kafka computes it as
+/// the end offset minus the committed offset, even if records were deleted.
 pub(crate) fn with_offsets(group: &DescribedGroup, rows: &[groups::PartitionLag]) -> Value {
     let mut whole = serde_json::to_value(group).unwrap_or_default();
     let mut rows = rows.to_vec();
@@ -351,7 +351,7 @@ pub(crate) fn with_offsets(group: &DescribedGroup, rows: &[groups::PartitionLag]
     whole
 }
 
-/// Brokers older than 4.0 have no words for a group that is not there.
+/// Adds the message for GROUP_ID_NOT_FOUND, which brokers before 4.0 do not send.
 fn with_group(error: ClientError, group: &str) -> OpsError {
     match error {
         ClientError::Refused { subject, code: ErrorCode::GroupIdNotFound, message: None } => ClientError::Refused {
@@ -378,7 +378,7 @@ async fn delete(cluster: &Cluster, options: &Options, out: &mut dyn Write) -> Re
                 }
             }
         }
-        // In Java each group has a future of its own, that fails alone.
+        // In Java each group has its own future, which fails independently.
         Err(error) => {
             let call = format!("deleteConsumerGroups{FIND}");
             kept.extend(names.into_iter().map(|name| (name, Failure::of_error(&error, &call))));
@@ -465,7 +465,7 @@ async fn delete_offsets(cluster: &Cluster, options: &Options, out: &mut dyn Writ
     Ok(done.map_err(|error| Failure::of_error(&error, "deleteConsumerGroupOffsets").inside(EXECUTION))?)
 }
 
-/// What `--topic` names.
+/// Parses the `--topic` arguments.
 fn topic_words(options: &Options) -> Result<Vec<offset_deletion::TopicWord>, ActionError> {
     offset_deletion::topic_words(&options.values("topic")).map_err(misused)
 }

@@ -1,4 +1,4 @@
-//! What `kafka-consumer-groups.sh` prints: column widths and all.
+//! Output formatting for `kafka-consumer-groups.sh`, with Kafka's column widths.
 
 use std::collections::BTreeMap;
 use std::io::{self, Write};
@@ -10,7 +10,7 @@ use logbus_ops::groups::{DescribedGroup, ListedGroup, Member, PartitionLag};
 
 const NOTHING: &str = "-";
 
-/// States as an operator may type them, as the protocol has them.
+/// Group states in lower case, and their protocol spelling.
 const STATES: [(&str, &str); 8] = [
     ("unknown", "Unknown"),
     ("preparingrebalance", "PreparingRebalance"),
@@ -22,7 +22,7 @@ const STATES: [(&str, &str); 8] = [
     ("reconciling", "Reconciling"),
 ];
 
-/// Reads the list of `--state`.
+/// Parses the value of `--state`.
 pub(crate) fn states(words: &str) -> Result<Vec<String>, String> {
     let read = |word: &str| {
         let word = word.trim().to_ascii_lowercase();
@@ -34,7 +34,7 @@ pub(crate) fn states(words: &str) -> Result<Vec<String>, String> {
     })
 }
 
-/// Reads the list of `--type`.
+/// Parses the value of `--type`.
 pub(crate) fn types(words: &str) -> Result<Vec<String>, String> {
     let read = |word: &str| match word.trim().to_ascii_lowercase().as_str() {
         "classic" => Some("Classic".to_owned()),
@@ -49,7 +49,7 @@ fn widest<'a>(least: usize, cells: impl Iterator<Item = &'a str>) -> usize {
     cells.map(|cell| cell.chars().count()).fold(least, usize::max)
 }
 
-/// `--list --state --type`.
+/// Prints the output of `--list --state --type`.
 pub(crate) fn print_list(
     groups: &[ListedGroup],
     with_type: bool,
@@ -80,7 +80,7 @@ pub(crate) fn print_list(
     })
 }
 
-/// The remark that goes before a group's table; `false` when there is no table to print.
+/// Prints the state warning that precedes a group's table. Returns whether there is a table to print.
 fn remark(group: &DescribedGroup, rows: usize, streams: &mut Streams<'_>) -> io::Result<bool> {
     let name = &group.group;
     match group.state.as_str() {
@@ -98,7 +98,7 @@ fn remark(group: &DescribedGroup, rows: usize, streams: &mut Streams<'_>) -> io:
     Ok(group.state != "Dead" && rows > 0)
 }
 
-/// `--describe`, or `--describe --offsets`.
+/// Prints the output of `--describe` or `--describe --offsets`.
 pub(crate) fn print_offsets(
     group: &DescribedGroup,
     rows: &[PartitionLag],
@@ -158,7 +158,7 @@ pub(crate) fn print_offsets(
     writeln!(out)
 }
 
-/// Members with most partitions first, each with its own in order; then what nobody has.
+/// Orders rows by member, starting with the member that has the most partitions. Unassigned partitions come last.
 fn in_order<'a>(group: &DescribedGroup, rows: &'a [PartitionLag]) -> Vec<&'a PartitionLag> {
     let mut owners: Vec<usize> = (0..group.members.len()).collect();
     owners.sort_rows_by_key(|&index| std::cmp::Reverse(group.members[index].assignment.len()));
@@ -168,7 +168,7 @@ fn in_order<'a>(group: &DescribedGroup, rows: &'a [PartitionLag]) -> Vec<&'a Par
     ordered
 }
 
-/// `t1:0,1;t2:3`.
+/// Formats an assignment as `t1:0,1;t2:3`.
 fn assignment(partitions: &[At]) -> String {
     let mut topics: BTreeMap<&str, Vec<i32>> = BTreeMap::new();
     for (topic, partition) in partitions {
@@ -185,7 +185,7 @@ fn assignment(partitions: &[At]) -> String {
     topics.into_iter().map(share).collect::<Vec<_>>().join(";")
 }
 
-/// `--describe --members`. The header stands even when there is nobody.
+/// Prints the output of `--describe --members`. The header is printed even if there are no members.
 pub(crate) fn print_members(group: &DescribedGroup, verbose: bool, streams: &mut Streams<'_>) -> io::Result<()> {
     let sized = remark(group, group.members.len(), streams)?;
     let members: &[Member] = &group.members;
@@ -217,7 +217,7 @@ pub(crate) fn print_members(group: &DescribedGroup, verbose: bool, streams: &mut
         writeln!(out)
     };
     let head = ["\nGROUP", "CONSUMER-ID", "GROUP-INSTANCE-ID", "HOST", "CLIENT-ID", "#PARTITIONS"];
-    // The line's end before the first column is no part of its width.
+    // The leading newline does not count toward the width of the first column.
     let padded = format!("\n{:group_width$}", &head[0][1..]);
     let head = [padded.as_str(), head[1], head[2], head[3], head[4], head[5]];
     line(head, ["CURRENT-EPOCH", "CURRENT-ASSIGNMENT", "TARGET-EPOCH", "TARGET-ASSIGNMENT", "UPGRADED"])?;
@@ -239,7 +239,7 @@ pub(crate) fn print_members(group: &DescribedGroup, verbose: bool, streams: &mut
     Ok(())
 }
 
-/// `--describe --state`.
+/// Prints the output of `--describe --state`.
 pub(crate) fn print_state(group: &DescribedGroup, verbose: bool, streams: &mut Streams<'_>) -> io::Result<()> {
     if !remark(group, 1, streams)? {
         return Ok(());
@@ -272,7 +272,7 @@ pub(crate) fn print_state(group: &DescribedGroup, verbose: bool, streams: &mut S
     writeln!(streams.out)
 }
 
-/// `--reset-offsets`.
+/// Prints the output of `--reset-offsets`.
 pub(crate) fn print_reset(groups: &[(String, Vec<(At, i64)>)], out: &mut dyn Write) -> io::Result<()> {
     let group_width = widest(15, groups.iter().map(|(group, _)| group.as_str()));
     let topic_width = widest(15, groups.iter().flat_map(|(_, rows)| rows).map(|((topic, _), _)| topic.as_str()));
@@ -287,7 +287,7 @@ pub(crate) fn print_reset(groups: &[(String, Vec<(At, i64)>)], out: &mut dyn Wri
     writeln!(out)
 }
 
-/// `--delete-offsets`.
+/// Prints the output of `--delete-offsets`.
 pub(crate) fn print_deleted(results: BTreeMap<At, Option<String>>, out: &mut dyn Write) -> io::Result<()> {
     let width = widest(15, results.keys().map(|(topic, _)| topic.as_str()));
     let mut rows: Vec<(At, Option<String>)> = results.into_iter().collect();
@@ -355,7 +355,7 @@ mod tests {
     }
 
     #[test]
-    fn the_nine_columns_stand_as_kafka_puts_them() {
+    fn offset_table_matches_kafka() {
         let (out, err) = printed(|s| print_offsets(&group(vec![member()]), &[row(0, Some(0)), row(1, None)], false, s));
         assert_eq!(
             out,
@@ -367,13 +367,13 @@ mod tests {
     }
 
     #[test]
-    fn a_group_without_members_is_remarked_on_stderr() {
+    fn warns_on_stderr_about_group_without_members() {
         let (_, err) = printed(|s| print_offsets(&group(vec![]), &[row(0, None)], false, s));
         assert_eq!(err, "\nConsumer group 'g1' has no active members.\n");
     }
 
     #[test]
-    fn members_and_state() {
+    fn prints_members_and_state() {
         let (out, _) = printed(|s| print_members(&group(vec![member()]), true, s));
         assert!(out.starts_with("\nGROUP           CONSUMER-ID     HOST            CLIENT-ID       #PARTITIONS     CURRENT-EPOCH   CURRENT-ASSIGNMENT   TARGET-EPOCH    TARGET-ASSIGNMENT   \n"), "{out}");
         assert!(out.contains("t1:0,1"));
@@ -386,13 +386,13 @@ mod tests {
     }
 
     #[test]
-    fn a_reset_without_partitions_is_a_header() {
+    fn reset_without_partitions_prints_only_the_header() {
         let (out, _) = printed(|s| print_reset(&[("g1".into(), vec![])], s.out));
         assert_eq!(out, "\nGROUP           TOPIC           PARTITION  NEW-OFFSET\n");
     }
 
     #[test]
-    fn state_and_type_lists() {
+    fn parses_state_and_type_lists() {
         assert_eq!(states("stable, EMPTY").unwrap(), ["Stable", "Empty"]);
         assert!(states("x").unwrap_err().starts_with("Invalid state list 'x'. Valid states are: "));
         assert_eq!(types("classic").unwrap(), ["Classic"]);

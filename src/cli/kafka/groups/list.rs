@@ -22,7 +22,7 @@ pub(crate) const TOOL: Tool = Tool {
     run,
 };
 
-/// The options, as the table shows them.
+/// The options, in the order of the help table.
 pub const OPTIONS: &[Opt] = &[
     options::BOOTSTRAP_SERVER,
     options::COMMAND_CONFIG,
@@ -85,7 +85,7 @@ async fn listed(options: &Options) -> Result<Vec<ListedGroup>, Failure> {
         return Err(refusal.into());
     }
     hash_map_order(&mut all, |group| &group.group);
-    // Brokers send the names of types in small letters, Java shows them as it calls them.
+    // Brokers send group types in lower case, and Java capitalizes them.
     for group in &mut all {
         let known = TYPES.iter().find(|kind| kind.eq_ignore_ascii_case(&group.kind));
         group.kind = (*known.unwrap_or(&"Unknown")).to_owned();
@@ -110,7 +110,7 @@ fn is_wanted(group: &ListedGroup, kind: Option<&str>, options: &Options) -> bool
     }
 }
 
-/// Three columns, all as wide as the widest cell of any.
+/// Prints three columns, each as wide as the widest cell in the table.
 fn print(groups: &[ListedGroup], out: &mut dyn Write) -> io::Result<()> {
     let rows: Vec<[&str; 3]> =
         groups.iter().map(|g| [g.group.as_str(), g.kind.as_str(), g.protocol_type.as_str()]).collect();
@@ -137,7 +137,7 @@ mod tests {
     }
 
     #[test]
-    fn consumer_groups_are_those_of_either_protocol_and_those_that_only_hold_offsets() {
+    fn consumer_filter_includes_both_protocols_and_simple_groups() {
         let groups = [
             group("new", "Consumer", "consumer"),
             group("old", "Classic", "consumer"),

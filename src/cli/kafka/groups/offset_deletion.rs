@@ -1,4 +1,4 @@
-//! `--delete-offsets` and topics as the tools of groups take them.
+//! `--delete-offsets` and topic argument parsing for the group tools.
 
 use std::collections::BTreeMap;
 use std::io::{self, Write};
@@ -10,16 +10,16 @@ use logbus_client::{At, ClientError, Cluster};
 use logbus_model::ErrorCode;
 use logbus_ops::{OpsError, Refusal, groups};
 
-/// A topic, and the partitions named with it.
+/// A topic and an optional list of its partitions.
 pub(crate) type TopicWord = (String, Option<Vec<i32>>);
 
-/// What became of each partition: why it was not deleted, if it was not.
+/// The result for each partition: an error message, or `None` if its offset was deleted.
 pub(crate) type Results = BTreeMap<At, Option<String>>;
 
-/// Reads `topic` or `topic:0,1`.
+/// Parses `topic` or `topic:0,1`.
 ///
 /// # Errors
-/// What Kafka's tools say to a word that is neither.
+/// Returns Kafka's message for a malformed argument.
 pub(crate) fn topic_words(words: &[&str]) -> Result<Vec<TopicWord>, String> {
     let read = |word: &&str| {
         if !word.contains(':') {
@@ -38,7 +38,7 @@ pub(crate) fn topic_words(words: &[&str]) -> Result<Vec<TopicWord>, String> {
     words.iter().map(read).collect()
 }
 
-/// The partitions of such words; topics that are not there are among the results already.
+/// Expands topic arguments to partitions. Topics that cannot be described are returned as failed results.
 pub(crate) async fn partitions(cluster: &Cluster, words: Vec<TopicWord>) -> (Vec<At>, Results) {
     let (mut wanted, mut results) = (Vec::new(), Results::new());
     for (topic, partitions) in words {
@@ -56,10 +56,10 @@ pub(crate) async fn partitions(cluster: &Cluster, words: Vec<TopicWord>) -> (Vec
     (wanted, results)
 }
 
-/// Deletes what a group has committed for some partitions, and tells what became of it.
+/// Deletes a group's committed offsets for the given partitions, and prints the results.
 ///
 /// # Errors
-/// The stream's, and within it that of a cluster that cannot be asked.
+/// The outer error is a write error. The inner error means that the request could not be completed.
 pub(crate) async fn delete(
     cluster: &Cluster,
     group: &str,
@@ -111,7 +111,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_topic_may_name_its_partitions() {
+    fn parses_topic_with_optional_partitions() {
         let words = topic_words(&["a", "b:0,2"]).unwrap();
         assert_eq!(words, [("a".to_owned(), None), ("b".to_owned(), Some(vec![0, 2]))]);
         assert_eq!(topic_words(&["a:x"]).unwrap_err(), "Invalid partition 'x' specified in topic arg 'a:x''");

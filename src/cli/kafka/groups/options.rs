@@ -1,4 +1,4 @@
-//! Options that the tools for groups of every kind have, in the same words.
+//! Options shared by the consumer, share and streams group tools.
 
 use crate::grammar::jopt::{Opt, Type};
 

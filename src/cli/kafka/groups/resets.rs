@@ -1,5 +1,4 @@
-//! Resets of offsets, as the tools for groups of every kind do them (`GroupOffsetsResetter`): where to, what is said of
-//! it, and how it is exported.
+//! Offset resets for all group tools (`GroupOffsetsResetter`): targets, warnings and CSV export.
 
 use std::collections::BTreeMap;
 use std::io::{self, Write};
@@ -17,11 +16,11 @@ use logbus_ops::groups::OffsetRows;
 use logbus_ops::groups::reset::{self, Move, Note, ResetPlan, ResetTo, Scope};
 use logbus_ops::{OpsError, csv};
 
-/// In the order in which each is held against the others.
+/// The reset target options, in the order in which conflicts are checked.
 pub(crate) const TARGETS: [&str; 8] =
     ["to-offset", "to-datetime", "by-duration", "to-earliest", "to-latest", "to-current", "shift-by", "from-file"];
 
-/// Refuses two targets beside each other.
+/// Fails if more than one of `choice` is present.
 pub(crate) fn at_most_one(options: &Options, choice: &[&'static str]) -> Result<(), Stop> {
     choice.iter().try_for_each(|one| {
         let others: Vec<&str> = choice.iter().copied().filter(|other| other != one).collect();
@@ -29,17 +28,17 @@ pub(crate) fn at_most_one(options: &Options, choice: &[&'static str]) -> Result<
     })
 }
 
-/// What is said where a tool needs a target and has none.
+/// Returns the usage error for a missing reset target.
 pub(crate) fn no_target() -> ActionError {
     let all: Vec<String> = TARGETS.iter().map(|target| format!("[{target}]")).collect();
     misused(format!("Option '[reset-offsets]' requires one of the following scenarios: [{}]", all.join(", ")))
 }
 
-/// Why an option gives no target.
+/// The reason why a reset target is invalid.
 pub(crate) enum NoTarget {
     Option(OptionError),
     Failed(Failure),
-    /// A file that holds no offsets: in Jackson's words, and in ours.
+    /// A malformed offsets file, with Jackson's message and our own error.
     Unreadable(String, OpsError),
 }
 
@@ -49,7 +48,7 @@ impl From<OptionError> for NoTarget {
     }
 }
 
-/// What the options say, if they say it.
+/// Returns the reset target that the options select, if any.
 pub(crate) fn target(options: &Options, group: &str) -> Result<Option<ResetTo>, NoTarget> {
     let failed = |class: &str, message: String| NoTarget::Failed(Failure::of(class, message));
     if let Some(offset) = options.number("to-offset")? {
@@ -91,7 +90,7 @@ pub(crate) fn last_offsets(file: &str, rows: OffsetRows) -> BTreeMap<At, i64> {
     rows.offsets
 }
 
-/// What Jackson says to the first field that is no number.
+/// Returns Jackson's error message for the first field that is not a number.
 fn unreadable(text: &str, error: &OpsError) -> String {
     for row in csv::read(text).unwrap_or_default() {
         let [.., partition, offset] = row.fields.as_slice() else { continue };
@@ -107,7 +106,7 @@ fn unreadable(text: &str, error: &OpsError) -> String {
     error.to_string()
 }
 
-/// Says where wishes had to be bent.
+/// Warns about offsets that were adjusted to the available range.
 pub(crate) fn tell_notes(moves: &[Move], to: &ResetTo, streams: &mut Streams<'_>) -> io::Result<()> {
     moves.iter().try_for_each(|moved| tell_note(moved, to, streams))
 }
@@ -135,7 +134,7 @@ fn tell_note(moved: &Move, to: &ResetTo, streams: &mut Streams<'_>) -> io::Resul
     log4j("WARN", text, streams.err)
 }
 
-/// The offset that was asked for, before it was bent to the log's ends.
+/// Returns the requested offset, before it was clamped to the log start or end offset.
 fn wish(to: &ResetTo, moved: &Move) -> i64 {
     match to {
         ResetTo::Offset(offset) => *offset,
@@ -145,17 +144,17 @@ fn wish(to: &ResetTo, moved: &Move) -> i64 {
     }
 }
 
-/// What was moved, group by group.
+/// The new offsets of each group.
 pub(crate) type Moved = Vec<(String, Vec<(At, i64)>)>;
 
-/// The new offsets of a plan, in the order of Java's map of partitions.
+/// Returns the new offsets of a plan, in the order of Java's partition map.
 pub(crate) fn in_order(moves: Vec<Move>) -> Vec<(At, i64)> {
     let mut rows: Vec<(At, i64)> = moves.into_iter().map(|moved| ((moved.topic, moved.partition), moved.new)).collect();
     partition_map_order(&mut rows, |(at, _)| at);
     rows
 }
 
-/// `--export`: what `--from-file` reads.
+/// Prints the output of `--export`, in the format that `--from-file` reads.
 pub(crate) fn export(options: &Options, moved: &Moved, out: &mut dyn Write) -> io::Result<()> {
     let with_group = options.values("group").len() != 1;
     for (group, offsets) in moved {
@@ -165,7 +164,7 @@ pub(crate) fn export(options: &Options, moved: &Moved, out: &mut dyn Write) -> i
     writeln!(out)
 }
 
-/// Says that a group with members keeps its offsets.
+/// Reports that the offsets of an active group cannot be reset.
 pub(crate) fn tell_active(group: &str, state: &str, out: &mut dyn Write) -> io::Result<()> {
     answer::missing(format!(
         "group {group} has members: its state is {state}, and only the offsets of an inactive one are reset"
@@ -176,7 +175,8 @@ pub(crate) fn tell_active(group: &str, state: &str, out: &mut dyn Write) -> io::
     )
 }
 
-/// Plans a reset and says what had to be bent; with `--execute` it is done by what Kafka names `call`.
+/// Plans a reset and warns about clamped offsets. With `--execute`, also applies it. `call` is Java's name for that
+/// request.
 pub(crate) async fn carry_out(
     cluster: &Cluster,
     options: &Options,

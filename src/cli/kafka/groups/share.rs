@@ -1,6 +1,6 @@
 //! `kafka-share-groups.sh` (`org.apache.kafka.tools.consumer.group.ShareGroupCommand`).
 //!
-//! Options and rules are here; what each action prints is in `share_groups_text`.
+//! This module has the options and actions. `share_text` formats the output.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::Write;
@@ -36,7 +36,7 @@ pub(crate) const TOOL: Tool = Tool {
     run,
 };
 
-/// The options, as the table shows them.
+/// The options, in the order of the help table.
 pub const OPTIONS: &[Opt] = &[
     Opt::flag("all-groups", "Every share group."),
     Opt::flag("all-topics", "With --reset-offsets: every topic that the group reads."),
@@ -105,7 +105,7 @@ pub fn run(args: &[String], streams: &mut Streams<'_>) -> Result<(), Stop> {
     match done {
         Ok(()) => Ok(()),
         Err(ActionError::Stop(stop)) => Err(stop),
-        // What goes wrong on the way is said, and the tool still ends with 0.
+        // Like Kafka's tool, print the error and still exit with 0.
         Err(ActionError::Failed(failure)) => {
             writeln!(streams.out, "\nError: Executing share group command failed due to {}", failure.message)?;
             streams.out.flush()?;
@@ -115,7 +115,7 @@ pub fn run(args: &[String], streams: &mut Streams<'_>) -> Result<(), Stop> {
     }
 }
 
-/// The rules between options (`ShareGroupCommandOptions.checkArgs`).
+/// Validates option combinations (`ShareGroupCommandOptions.checkArgs`).
 fn check(options: &Options, nothing_given: bool, streams: &mut Streams<'_>) -> Result<(), Stop> {
     let has = |name: &str| options.has(name);
     let unless = |fine: bool, message: &str| if fine { Ok(()) } else { Err(Stop::Usage(message.to_owned())) };
@@ -195,7 +195,7 @@ async fn act(cluster: &Cluster, options: &Options, streams: &mut Streams<'_>) ->
     }
 }
 
-/// The share groups, in the order of Java's map of results.
+/// Lists the share groups, in the order of Java's result map.
 async fn listed(cluster: &Cluster, states: &[String]) -> Result<Vec<ListedGroup>, Failure> {
     let share = ["Share".to_owned()];
     let (mut all, silent) = groups::list_as_answered(cluster, states, &share)
@@ -294,7 +294,7 @@ async fn delete(cluster: &Cluster, options: &Options, out: &mut dyn Write) -> Re
             None => deletable.push(name),
         }
     }
-    // Java copies the map of these failures, and adds those that come later.
+    // Java copies the map of these failures and then adds the later ones, which affects the order.
     hash_map_order(&mut kept, |(name, _)| name);
     let early = kept.len();
     let outcomes = groups::delete(cluster, &deletable)
@@ -314,7 +314,7 @@ async fn delete(cluster: &Cluster, options: &Options, out: &mut dyn Write) -> Re
     Ok(text::print_deletion(&gone, &kept, out)?)
 }
 
-/// Why a group is not even asked to be deleted.
+/// Returns the error for a group that is rejected before the delete request is sent.
 fn undeletable(name: &str, listed: Option<&ListedGroup>) -> Option<Failure> {
     let Some(group) = listed else {
         let message = format!("Group '{name}' is not a share group.");
@@ -365,7 +365,7 @@ async fn delete_offsets(cluster: &Cluster, options: &Options, out: &mut dyn Writ
             | "GroupIdNotFoundException"
             | "GroupAuthorizationException"
             | "GroupNotEmptyException" => writeln!(out, "\nError: {}", failure.message)?,
-            // The rows tell of these.
+            // The table rows show these errors.
             "TopicAuthorizationException" | "UnknownTopicOrPartitionException" => {}
             _ => writeln!(out, "\nError: Encounter some unknown error: {failure}")?,
         }
@@ -378,7 +378,7 @@ async fn delete_offsets(cluster: &Cluster, options: &Options, out: &mut dyn Writ
 
 async fn reset(cluster: &Cluster, options: &Options, streams: &mut Streams<'_>) -> Result<(), ActionError> {
     let group = options.value("group")?.unwrap_or_default().to_owned();
-    // An offset that is none is told before anybody is asked.
+    // Reject an invalid offset before sending any request.
     options.number::<i64>("to-offset")?;
     let end = |message: String| ActionError::Stop(Stop::Failure(message));
     let state = match share::describe(cluster, &group).await {
@@ -433,7 +433,7 @@ async fn moves(
     Ok(moves)
 }
 
-/// Names the partitions that were not moved, as `AlterShareGroupOffsetsResult.all` does.
+/// Fails with the partitions whose offsets were not altered, like `AlterShareGroupOffsetsResult.all`.
 fn altered(answers: &BTreeMap<At, Result<(), Refusal>>) -> Result<(), Failure> {
     let mut refused: Vec<(&At, &Refusal)> =
         answers.iter().filter_map(|(at, answer)| Some((at, answer.as_ref().err()?))).collect();

@@ -1,4 +1,4 @@
-//! What `kafka-share-groups.sh` prints: column widths and all.
+//! Output formatting for `kafka-share-groups.sh`, with Kafka's column widths.
 
 use std::collections::BTreeMap;
 use std::io::{self, Write};
@@ -11,10 +11,10 @@ use logbus_ops::groups::share::StartOffset;
 use logbus_ops::groups::{DescribedGroup, ListedGroup, Member};
 
 const NOTHING: &str = "-";
-/// The states that a share group can be in.
+/// The states of a share group.
 const STATES: [&str; 3] = ["Empty", "Stable", "Dead"];
 
-/// Reads the list of `--state`.
+/// Parses the value of `--state`.
 pub(crate) fn states(words: &str) -> Result<Vec<String>, String> {
     let read =
         |word: &str| STATES.iter().find(|state| state.eq_ignore_ascii_case(word.trim())).map(|s| (*s).to_owned());
@@ -30,7 +30,7 @@ fn name_width(group: &str) -> usize {
     widest(15, std::iter::once(group))
 }
 
-/// `--list --state`.
+/// Prints the output of `--list --state`.
 pub(crate) fn print_list(groups: &[ListedGroup], out: &mut dyn Write) -> io::Result<()> {
     let width = widest(15, groups.iter().map(|group| group.group.as_str()));
     writeln!(out, "{:width$} STATE", "GROUP")?;
@@ -40,7 +40,7 @@ pub(crate) fn print_list(groups: &[ListedGroup], out: &mut dyn Write) -> io::Res
     })
 }
 
-/// The remark that goes before a group's table.
+/// Prints the state warning that precedes a group's table.
 fn remark(group: &DescribedGroup, streams: &mut Streams<'_>) -> io::Result<()> {
     let name = &group.group;
     match group.state.as_str() {
@@ -53,7 +53,7 @@ fn remark(group: &DescribedGroup, streams: &mut Streams<'_>) -> io::Result<()> {
     }
 }
 
-/// `--describe`, or `--describe --offsets`. What the broker could not tell is left out.
+/// Prints the output of `--describe` or `--describe --offsets`. Partitions with an error are omitted.
 pub(crate) fn print_offsets(group: &str, rows: &[StartOffset], verbose: bool, out: &mut dyn Write) -> io::Result<()> {
     let rows: Vec<&StartOffset> = rows.iter().filter(|row| row.error.is_none()).collect();
     if rows.is_empty() {
@@ -70,7 +70,7 @@ pub(crate) fn print_offsets(group: &str, rows: &[StartOffset], verbose: bool, ou
     };
     line("GROUP", "TOPIC", "PARTITION", "LEADER-EPOCH", "START-OFFSET", "LAG")?;
     for row in rows {
-        // Without a start, nothing else of the partition counts either.
+        // Without a start offset, the other columns are not shown either.
         let known = |number: Option<i64>| match row.start.and(number) {
             Some(number) => number.to_string(),
             None => NOTHING.to_owned(),
@@ -81,7 +81,7 @@ pub(crate) fn print_offsets(group: &str, rows: &[StartOffset], verbose: bool, ou
     writeln!(out)
 }
 
-/// `--describe --state`.
+/// Prints the output of `--describe --state`.
 pub(crate) fn print_state(group: &DescribedGroup, verbose: bool, streams: &mut Streams<'_>) -> io::Result<()> {
     remark(group, streams)?;
     let coordinator = format!("{}  ({})", group.coordinator_address, group.coordinator);
@@ -102,7 +102,7 @@ pub(crate) fn print_state(group: &DescribedGroup, verbose: bool, streams: &mut S
     writeln!(streams.out)
 }
 
-/// `t1:0,1;t2:3`.
+/// Formats an assignment as `t1:0,1;t2:3`.
 fn assignment(partitions: &[At]) -> String {
     let mut topics: BTreeMap<&str, Vec<i32>> = BTreeMap::new();
     for (topic, partition) in partitions {
@@ -118,7 +118,7 @@ fn assignment(partitions: &[At]) -> String {
     shares.join(";")
 }
 
-/// `--describe --members`.
+/// Prints the output of `--describe --members`.
 pub(crate) fn print_members(group: &DescribedGroup, verbose: bool, streams: &mut Streams<'_>) -> io::Result<()> {
     remark(group, streams)?;
     if group.state == "Dead" || group.members.is_empty() {
@@ -150,7 +150,7 @@ pub(crate) fn print_members(group: &DescribedGroup, verbose: bool, streams: &mut
     writeln!(out)
 }
 
-/// `--delete`.
+/// Prints the output of `--delete`.
 pub(crate) fn print_deletion(gone: &[String], kept: &[(String, Failure)], out: &mut dyn Write) -> io::Result<()> {
     let quoted: Vec<String> = gone.iter().map(|name| format!("'{name}'")).collect();
     if kept.is_empty() {
@@ -166,7 +166,7 @@ pub(crate) fn print_deletion(gone: &[String], kept: &[(String, Failure)], out: &
     writeln!(out, "\nThese share groups were deleted successfully: {}", quoted.join(", "))
 }
 
-/// `--delete-offsets`.
+/// Prints the output of `--delete-offsets`.
 pub(crate) fn print_deleted_offsets(rows: &BTreeMap<String, Option<String>>, out: &mut dyn Write) -> io::Result<()> {
     let width = widest(15, rows.keys().map(String::as_str));
     if !rows.is_empty() {
@@ -205,7 +205,7 @@ mod tests {
     }
 
     #[test]
-    fn start_offsets_stand_in_kafkas_columns() {
+    fn start_offset_table_matches_kafka() {
         let row = |partition, start| StartOffset {
             topic: "t1".into(),
             partition,
@@ -226,7 +226,7 @@ mod tests {
     }
 
     #[test]
-    fn an_empty_group_has_a_state_and_a_remark_but_no_members() {
+    fn empty_group_prints_state_and_warning_but_no_members() {
         let (out, err) = printed(|s| print_state(&group("Empty", vec![]), true, s));
         assert_eq!(
             out,
@@ -239,7 +239,7 @@ mod tests {
     }
 
     #[test]
-    fn members_and_what_they_share() {
+    fn prints_members_with_assignments() {
         let member = Member {
             id: "m".into(),
             instance_id: None,
@@ -260,7 +260,7 @@ mod tests {
     }
 
     #[test]
-    fn states_are_those_of_share_groups() {
+    fn accepts_only_share_group_states() {
         assert_eq!(states("stable, EMPTY").unwrap(), ["Stable", "Empty"]);
         assert!(states("assigning").unwrap_err().starts_with("Invalid state list 'assigning'. Valid states are: "));
     }

@@ -1,6 +1,6 @@
 //! `kafka-streams-groups.sh` (`org.apache.kafka.tools.streams.StreamsGroupCommand`).
 //!
-//! Options and rules are here; what each action does and prints is in `streams_groups_act`.
+//! This module has the options and their validation. The actions are in `streams_actions`.
 
 use crate::action_error::ActionError;
 use crate::cluster::block_on;
@@ -23,7 +23,7 @@ pub(crate) const TOOL: Tool = Tool {
     run,
 };
 
-/// The options, as the table shows them.
+/// The options, in the order of the help table.
 pub const OPTIONS: &[Opt] = &[
     Opt::flag("all-groups", "Every streams group."),
     Opt::flag("all-input-topics", "With --reset-offsets and --delete-offsets: every topic that the application reads."),
@@ -86,7 +86,7 @@ const ACTIONS: [&str; 5] = ["list", "describe", "reset-offsets", "delete", "dele
 
 /// Runs the tool.
 pub fn run(args: &[String], streams: &mut Streams<'_>) -> Result<(), Stop> {
-    // Without options there is no table that could be shown.
+    // Kafka's tool has no option table to print if parsing fails.
     let options = parse(OPTIONS, args).map_err(|error| Stop::Failure(error.to_string()))?;
     help_or_version(&options, args.is_empty(), ABOUT, streams)?;
     check(&options)?;
@@ -101,7 +101,7 @@ pub fn run(args: &[String], streams: &mut Streams<'_>) -> Result<(), Stop> {
     }
 }
 
-/// The rules between options (`StreamsGroupCommandOptions.checkArgs`).
+/// Validates option combinations (`StreamsGroupCommandOptions.checkArgs`).
 fn check(options: &Options) -> Result<(), Stop> {
     let has = |name| options.has(name);
     let refuse = |message: String| Err(Stop::Usage(message));
@@ -202,7 +202,7 @@ mod tests {
     }
 
     #[test]
-    fn the_rules_between_options_are_kafkas() {
+    fn option_validation_matches_kafka() {
         for line in [
             "--list",
             "--list --state stable",

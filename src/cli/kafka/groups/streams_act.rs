@@ -1,4 +1,4 @@
-//! What `kafka-streams-groups.sh` does.
+//! The actions of `kafka-streams-groups.sh`.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -23,25 +23,25 @@ use logbus_ops::groups::streams::{self, StreamsGroup, Topology};
 use logbus_ops::groups::{self, ListedGroup};
 use logbus_ops::{OpsError, Refusal, topics};
 
-/// A failure that Java's futures hand over inside an exception of their own.
+/// Wraps an error in an `ExecutionException`, as Java futures do.
 fn execution(error: &OpsError, call: &str) -> Failure {
     Failure::of_error(error, call).inside(EXECUTION)
 }
 
-/// The same, wrapped once more.
+/// Like [`execution_error`], wrapped again in a `RuntimeException`.
 fn runtime(error: &OpsError, call: &str) -> ActionError {
     execution(error, call).inside(RUNTIME).into()
 }
 
-/// An option that makes no sense: this tool shows its table then.
+/// Converts an invalid option to a usage error, for which this tool prints its option table.
 fn misspelt(error: OptionError) -> ActionError {
     ActionError::Stop(Stop::usage_option(error))
 }
 
-/// Does what the options ask for.
+/// Runs the action that the options select.
 pub(crate) async fn act(options: &Options, out: &mut Streams<'_>) -> Result<(), ActionError> {
     let timeout: i64 = options.number("timeout").map_err(misspelt)?.unwrap_or(30_000);
-    // Read before anything is asked, whatever they are for.
+    // Validate these before sending any request, regardless of the action.
     options.number::<i64>("to-offset").map_err(misspelt)?;
     options.number::<i64>("shift-by").map_err(misspelt)?;
     let cluster = connect(options).map_err(|failure| match failure.exception.as_str() {
@@ -69,7 +69,7 @@ async fn listed(cluster: &Cluster, states: &[String]) -> Result<Vec<ListedGroup>
     if let Some((broker, refusal)) = silent.into_iter().next() {
         return Err(refusal.about(format!("groups of broker {broker}")));
     }
-    // Brokers that know no types ignore them.
+    // Older brokers ignore the type filter.
     all.retain(|group| group.kind.eq_ignore_ascii_case("streams"));
     hash_map_order(&mut all, |group| &group.group);
     Ok(all)
@@ -93,7 +93,7 @@ async fn list(cluster: &Cluster, options: &Options, out: &mut Streams<'_>) -> Re
     Ok(text::print_list(&groups, out.out)?)
 }
 
-/// Names that `--group` gives, or all streams groups.
+/// Returns the groups named by `--group`, or all streams groups.
 async fn chosen(cluster: &Cluster, options: &Options) -> Result<Vec<String>, ActionError> {
     if options.has("all-groups") {
         let all = listed(cluster, &[]).await.map_err(|e| runtime(&e, "findAllBrokers"))?;
@@ -164,7 +164,7 @@ async fn describe_topologies(cluster: &Cluster, names: &[String], out: &mut Stre
     if is_whole { Ok(()) } else { Err(ActionError::Stop(Stop::Exit(1))) }
 }
 
-/// Puts rows into the order of Java's map of partitions.
+/// Sorts rows into the order of Java's partition map.
 fn partition_order<T>(rows: &mut Vec<T>, at: impl Fn(&T) -> At) {
     let mut keyed: Vec<(At, T)> = rows.drain(..).map(|row| (at(&row), row)).collect();
     partition_map_order(&mut keyed, |(at, _)| at);
@@ -185,7 +185,7 @@ async fn reset(cluster: &Cluster, options: &Options, out: &mut Streams<'_>) -> R
                 moved.push((name, Vec::new()));
                 continue;
             }
-            // What is no streams group may have committed all the same.
+            // A group that is not a streams group can still have committed offsets.
             Err(error) if error.code() != Some(ErrorCode::GroupIdNotFound) => {
                 return Err(runtime(&error.clone().into(), "describeStreamsGroups"));
             }
@@ -234,7 +234,7 @@ async fn reset_group(
     Ok(in_order(plan.moves))
 }
 
-/// The partitions that the options name.
+/// Returns the partitions that the options select.
 async fn scope(
     cluster: &Cluster,
     options: &Options,
@@ -264,7 +264,7 @@ async fn scope(
     for (topic, partitions) in words {
         let known = cluster.topic(&topic, true).await.map_err(|error| match partitions {
             None => ActionError::Failed(Failure::of_error(&error.into(), "describeTopics")),
-            // These are looked up elsewhere, where what goes wrong is wrapped.
+            // Kafka's tool looks these up on another code path, which wraps the error.
             Some(_) => runtime(&error.into(), "describeTopics"),
         })?;
         match partitions {
@@ -293,7 +293,7 @@ async fn scope(
     Ok(Some(each(named)))
 }
 
-/// The topics of the application's own; those with other names are told of, and left alone.
+/// Returns the application's internal topics. Topics whose names do not look internal are reported and skipped.
 fn internal_topics(group: &StreamsGroup, out: &mut Streams<'_>) -> Result<Vec<String>, ActionError> {
     let (own, others) = group.internal_topics();
     for topic in others {
@@ -337,7 +337,7 @@ async fn delete_internal_after_reset(
     Ok(())
 }
 
-/// Deletes topics; the names of those that stayed, and why the first of them did.
+/// Deletes topics. Returns the names of those that were not deleted, and the first error.
 async fn delete_topics(cluster: &Cluster, names: &[String]) -> (Vec<String>, Option<Failure>) {
     match topics::delete(cluster, names).await {
         Err(error) => (names.to_vec(), Some(Failure::of_error(&error, "deleteTopics"))),
@@ -412,7 +412,7 @@ async fn delete(cluster: &Cluster, options: &Options, out: &mut Streams<'_>) -> 
     Ok(())
 }
 
-/// Why a group cannot be deleted, as far as the list tells.
+/// Returns the reason why a group cannot be deleted, based on the group listing.
 fn stands_in_the_way(name: &str, known: &[ListedGroup]) -> Option<Failure> {
     let Some(group) = known.iter().find(|group| group.group == name) else {
         let text = format!("Group '{name}' does not exist or is not a streams group.");

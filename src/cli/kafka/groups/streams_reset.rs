@@ -30,7 +30,7 @@ pub(crate) const TOOL: Tool = Tool {
     run,
 };
 
-/// The options, as the table shows them.
+/// The options, in the order of the help table.
 pub const OPTIONS: &[Opt] = &[
     Opt::required("application-id", Type::String, "id", "REQUIRED: The `application.id`."),
     Opt::required(
@@ -78,7 +78,7 @@ pub const OPTIONS: &[Opt] = &[
 ];
 
 const ABOUT: &str = "This tool helps to quickly reset an application in order to reprocess its data from scratch.";
-/// Each is held against those behind and before it, in this order.
+/// The mutually exclusive reset targets, in the order in which conflicts are checked.
 const TARGETS: [&str; 7] =
     ["to-offset", "to-datetime", "by-duration", "to-earliest", "to-latest", "from-file", "shift-by"];
 const NULL: &str =
@@ -108,7 +108,7 @@ pub fn run(args: &[String], streams: &mut Streams<'_>) -> Result<(), Stop> {
     }
 }
 
-/// Reads the settings; what is wrong with them is told like any other failure.
+/// Loads the client config. Config errors are reported like any other failure.
 fn set_up<'a>(options: &'a Options, streams: &mut Streams<'_>) -> Result<Reset<'a>, ActionError> {
     let file = match options.value("config-file")? {
         None => options.value("command-config")?,
@@ -131,12 +131,12 @@ fn failed(class: &str, message: impl Into<String>) -> ActionError {
     ActionError::Failed(Failure::of(class, message))
 }
 
-/// A failure that Java's futures hand over inside an exception of their own.
+/// Wraps an error in an `ExecutionException`, as Java futures do.
 fn execution(error: &OpsError, call: &str) -> ActionError {
     failed("java.util.concurrent.ExecutionException", Failure::of_error(error, call).to_string())
 }
 
-/// A failure of the Java consumer, which wraps none.
+/// Converts an error like the Java consumer, which does not wrap it.
 fn plain(error: &OpsError) -> ActionError {
     ActionError::Failed(Failure::of_error(error, "consumer"))
 }
@@ -154,7 +154,7 @@ impl Reset<'_> {
         values.iter().flat_map(|value| value.split(',')).filter(|word| !word.is_empty()).map(str::to_owned).collect()
     }
 
-    /// Whether all topics were there.
+    /// Resets the application. Returns whether all topics exist.
     async fn run(&self, streams: &mut Streams<'_>) -> Result<bool, ActionError> {
         self.put_members_out(streams).await?;
         let metadata = self.cluster.metadata(Topics::All).await.map_err(|e| execution(&e.into(), "listTopics"))?;
@@ -172,7 +172,7 @@ impl Reset<'_> {
         Ok(found)
     }
 
-    /// The name of an action: what is only shown is not done.
+    /// Returns the action name to report, with a suffix in a dry run.
     fn action(&self, name: &str) -> String {
         if self.options.has("dry-run") { format!("{name} (dry run)") } else { name.to_owned() }
     }
@@ -239,7 +239,7 @@ impl Reset<'_> {
     }
 }
 
-/// Why nothing is done while members are there, with all that Java tells of them.
+/// Returns Java's error message for a group with active members, including their details.
 fn still_active(group: &DescribedGroup) -> String {
     let share = |partitions: &[At]| {
         let mut partitions = partitions.to_vec();

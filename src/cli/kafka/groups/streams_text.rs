@@ -1,4 +1,4 @@
-//! What `kafka-streams-groups.sh` prints: column widths and all.
+//! Output formatting for `kafka-streams-groups.sh`, with Kafka's column widths.
 
 use std::io::{self, Write};
 
@@ -14,7 +14,7 @@ const NOTHING: &str = "-";
 /// The states of streams groups.
 const STATES: [&str; 6] = ["Empty", "NotReady", "Stable", "Assigning", "Reconciling", "Dead"];
 
-/// Reads the list of `--state`.
+/// Parses the value of `--state`.
 pub(crate) fn states(words: &str) -> Result<Vec<String>, String> {
     let read =
         |word: &str| STATES.iter().find(|state| state.eq_ignore_ascii_case(word.trim())).map(|s| (*s).to_owned());
@@ -25,7 +25,7 @@ pub(crate) fn states(words: &str) -> Result<Vec<String>, String> {
         .ok_or_else(|| format!("Invalid state list '{words}'. Valid states are: {}", STATES.join(", ")))
 }
 
-/// A group as `groups describe` has it, with what only streams groups have.
+/// Returns a group in the JSON format of `groups describe`, plus the fields specific to streams groups.
 pub(crate) fn described(group: &StreamsGroup, offsets: Option<&[PartitionLag]>) -> Value {
     let mut whole = serde_json::to_value(group.clone().into_described()).unwrap_or_default();
     let members = whole.get_mut("members").and_then(Value::as_array_mut).into_iter().flatten();
@@ -49,7 +49,7 @@ fn widest<'a>(least: usize, cells: impl IntoIterator<Item = &'a str>) -> usize {
     cells.into_iter().map(|cell| cell.chars().count()).fold(least, usize::max)
 }
 
-/// `--list --state`.
+/// Prints the output of `--list --state`.
 pub(crate) fn print_list(groups: &[ListedGroup], out: &mut dyn Write) -> io::Result<()> {
     let width = widest(15, groups.iter().map(|group| group.group.as_str()));
     writeln!(out, "{:width$} STATE", "GROUP")?;
@@ -59,7 +59,7 @@ pub(crate) fn print_list(groups: &[ListedGroup], out: &mut dyn Write) -> io::Res
     })
 }
 
-/// The remark that goes before a group's table.
+/// Prints the state warning that precedes a group's table.
 fn remark(group: &StreamsGroup, out: &mut dyn Write) -> io::Result<()> {
     match group.state.as_str() {
         "Dead" => writeln!(out, "\nError: Streams group '{}' does not exist.", group.group),
@@ -68,7 +68,7 @@ fn remark(group: &StreamsGroup, out: &mut dyn Write) -> io::Result<()> {
     }
 }
 
-/// Whether there is a table to print.
+/// Returns whether there is a table to print.
 fn is_shown(group: &StreamsGroup) -> bool {
     group.state != "Dead" && !group.members.is_empty()
 }
@@ -95,7 +95,7 @@ fn assignment(member: &StreamsMember, with_target: bool) -> String {
     all.concat()
 }
 
-/// `--describe --members`.
+/// Prints the output of `--describe --members`.
 pub(crate) fn print_members(group: &StreamsGroup, verbose: bool, out: &mut dyn Write) -> io::Result<()> {
     if !is_shown(group) {
         return Ok(());
@@ -109,7 +109,7 @@ pub(crate) fn print_members(group: &StreamsGroup, verbose: bool, out: &mut dyn W
         let [own, target, topology, member, protocol, epoch, process_id, client_id, tasks] = row;
         write!(out, "{own:name$} ")?;
         if verbose {
-            // No blank stands between the topology's epoch and the member.
+            // Kafka prints no space between the topology epoch and the member.
             write!(out, "{target:<25} {topology:<15}{member:id$} {protocol:<15} {epoch:<15} ")?;
         } else {
             write!(out, "{member:id$} ")?;
@@ -142,7 +142,7 @@ pub(crate) fn print_members(group: &StreamsGroup, verbose: bool, out: &mut dyn W
     })
 }
 
-/// `--describe --state`.
+/// Prints the output of `--describe --state`.
 pub(crate) fn print_state(group: &StreamsGroup, verbose: bool, out: &mut dyn Write) -> io::Result<()> {
     remark(group, out)?;
     let coordinator = format!("{} ({})", group.coordinator_address, group.coordinator);
@@ -163,7 +163,7 @@ pub(crate) fn print_state(group: &StreamsGroup, verbose: bool, out: &mut dyn Wri
     Ok(())
 }
 
-/// `--describe`, or `--describe --offsets`.
+/// Prints the output of `--describe` or `--describe --offsets`.
 pub(crate) fn print_offsets(
     group: &StreamsGroup,
     rows: &[PartitionLag],
@@ -198,7 +198,7 @@ pub(crate) fn print_offsets(
     })
 }
 
-/// `--reset-offsets`.
+/// Prints the output of `--reset-offsets`.
 pub(crate) fn print_reset(groups: &[(String, Vec<(At, i64)>)], out: &mut dyn Write) -> io::Result<()> {
     let mut line = |group: &str, topic: &str, partition: &str, offset: &str| {
         write!(out, "\n{group:<30} {topic:<30} {partition:<10} {offset:<15}")
@@ -214,7 +214,7 @@ pub(crate) fn print_reset(groups: &[(String, Vec<(At, i64)>)], out: &mut dyn Wri
     writeln!(out)
 }
 
-/// `--delete`.
+/// Prints the output of `--delete`.
 pub(crate) fn print_deleted(gone: &[String], kept: &[(String, Failure)], out: &mut dyn Write) -> io::Result<()> {
     let names = gone.join("', '");
     if kept.is_empty() {
@@ -230,7 +230,7 @@ pub(crate) fn print_deleted(gone: &[String], kept: &[(String, Failure)], out: &m
     writeln!(out, "\nThese streams groups were deleted successfully: '{names}'.")
 }
 
-/// What became of the topics of groups that are gone.
+/// Prints the result of deleting the internal topics of deleted groups.
 pub(crate) fn print_internal(groups: &[&str], unfinished: &[(String, Failure)], out: &mut dyn Write) -> io::Result<()> {
     if unfinished.is_empty() {
         return writeln!(
@@ -281,7 +281,7 @@ mod tests {
     }
 
     #[test]
-    fn a_described_group_has_the_fields_of_others_and_its_tasks() {
+    fn described_group_has_common_fields_and_tasks() {
         let whole = described(&group(vec![member()]), Some(&[]));
         assert_eq!(
             (&whole["group"], &whole["type"], &whole["topology_epoch"]),
@@ -316,7 +316,7 @@ mod tests {
     }
 
     #[test]
-    fn a_group_without_members_has_a_state_and_no_more() {
+    fn group_without_members_prints_only_its_state() {
         let group = group(vec![]);
         assert_eq!(printed(|out| print_members(&group, false, out)), "");
         assert_eq!(printed(|out| print_offsets(&group, &[], false, out)), "");
@@ -329,7 +329,7 @@ mod tests {
     }
 
     #[test]
-    fn offsets_show_the_lag_alone_unless_more_is_asked_for() {
+    fn offsets_show_only_lag_unless_verbose() {
         let row = PartitionLag {
             topic: "in".into(),
             partition: 1,
@@ -351,7 +351,7 @@ mod tests {
     }
 
     #[test]
-    fn states_are_those_of_streams_groups() {
+    fn accepts_only_streams_group_states() {
         assert_eq!(states("stable, notready").unwrap(), ["Stable", "NotReady"]);
         assert!(states("foo").unwrap_err().starts_with("Invalid state list 'foo'. Valid states are: "));
     }

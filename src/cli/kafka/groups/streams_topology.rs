@@ -1,4 +1,4 @@
-//! The text of a whole topology, as Kafka Streams itself prints one (`TopologyDescriptionFormatter`).
+//! Formats a topology as Kafka Streams prints it (`TopologyDescriptionFormatter`).
 
 use std::collections::BTreeSet;
 
@@ -7,7 +7,7 @@ use logbus_wire::messages::streams_group_describe::{TopologyDescription, Topolog
 const SOURCE: i8 = 1;
 const SINK: i8 = 3;
 
-/// The whole text.
+/// Formats the whole topology.
 pub(crate) fn text(topology: &TopologyDescription) -> String {
     let mut out = "Topologies:\n".to_owned();
     for part in &topology.subtopologies {
@@ -60,7 +60,7 @@ mod tests {
     use logbus_wire::messages::streams_group_describe::TopologyDescriptionSubtopology;
 
     #[test]
-    fn nodes_name_what_is_before_and_behind_them() {
+    fn nodes_list_predecessors_and_successors() {
         let node = |name: &str, node_type, successors: &[&str]| TopologyDescriptionNode {
             name: name.into(),
             node_type,

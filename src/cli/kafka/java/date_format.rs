@@ -1,10 +1,10 @@
-//! Dates by a pattern of `java.text.SimpleDateFormat`, in English.
+//! Date formatting with `java.text.SimpleDateFormat` patterns, in the English locale.
 
 use std::fmt::Write as _;
 
 use jiff::Zoned;
 
-/// A pattern that was read.
+/// A parsed pattern.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct DateFormat(Vec<Part>);
 
@@ -31,10 +31,10 @@ const MONTHS: [&str; 12] = [
 const DAYS: [&str; 7] = ["Sunday", "Monday", "Tuesday", "Wednesday", "Thursday", "Friday", "Saturday"];
 
 impl DateFormat {
-    /// Reads a pattern.
+    /// Parses a pattern.
     ///
     /// # Errors
-    /// What Java's exception says.
+    /// Returns the message of Java's exception.
     pub fn new(pattern: &str) -> Result<DateFormat, String> {
         let mut parts = Vec::new();
         let mut rest = pattern;
@@ -61,7 +61,7 @@ impl DateFormat {
         Ok(DateFormat(parts))
     }
 
-    /// Milliseconds since 1970 in the system's time zone.
+    /// Formats a Unix timestamp in milliseconds, in the system time zone.
     pub fn format(&self, millis: i64) -> String {
         let at = jiff::Timestamp::from_millisecond(millis).unwrap_or_default();
         self.format_zoned(&at.to_zoned(jiff::tz::TimeZone::system()))
@@ -79,7 +79,7 @@ impl DateFormat {
     }
 }
 
-/// Text up to the closing quote, in which two quotes are one.
+/// Reads text up to the closing quote, and returns it with the rest. Two quotes are a literal quote.
 fn quoted(text: &str) -> Option<(String, &str)> {
     let mut out = String::new();
     let mut rest = text;
@@ -140,7 +140,7 @@ fn name(out: &mut String, name: &str, count: usize) {
     out.push_str(if count >= 4 { name } else { &name[..3] });
 }
 
-/// Weeks begin on Sunday, and the first of a year is the one with its first day in it.
+/// Returns the week number. Weeks start on Sunday, and week 1 contains the first day of the period.
 fn week_in_period(day: i64, weekday: i64) -> i64 {
     (day - 1 + (weekday - (day - 1)).rem_euclid(7)) / 7 + 1
 }
@@ -172,7 +172,7 @@ mod tests {
     }
 
     #[test]
-    fn the_default_and_every_letter_are_formatted_as_java_formats_them() {
+    fn formats_default_pattern_and_all_letters_like_java() {
         assert_eq!(formatted("yyyy-MM-dd HH:mm:ss:SSS"), "2026-01-02 03:04:05:678");
         assert_eq!(
             formatted("yy M d H:m:s.S a h EEE EEEE MMM MMMM D k K z Z X XX XXX G w W F u 'it''s' yyyyy YYYY L"),
@@ -182,7 +182,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_pattern_is_refused_in_javas_words() {
+    fn invalid_pattern_errors_match_java() {
         assert_eq!(DateFormat::new("b").unwrap_err(), "Illegal pattern character 'b'");
         assert_eq!(DateFormat::new("'x").unwrap_err(), "Unterminated quote");
     }

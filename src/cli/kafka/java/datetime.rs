@@ -1,17 +1,19 @@
-//! `--to-datetime` of Kafka's tools (`Utils.getDateTime`). Java's parser takes more than people mean: `.5` is five milliseconds
-//! to it, and of `+0530` it reads the hours alone. What it reads as it was meant counts; what it would misread is refused
-//! with the form to write.
+//! Parser for `--to-datetime` (`Utils.getDateTime`).
+//!
+//! Java's parser misreads some inputs: it takes `.5` as five milliseconds, and reads only the hours of `+0530`. Inputs
+//! that Java reads correctly are accepted. Inputs that it would misread are rejected, with a hint about the correct
+//! format.
 
 use jiff::Timestamp;
 use jiff::civil::DateTime;
 
-/// The form that every tool takes.
+/// The hint that shows the format that every tool accepts.
 const FORM: &str = "write YYYY-MM-DDThh:mm:ss.sss, and Z or +hh:mm behind it for a zone";
 
-/// Reads a point in time, UTC without a zone; milliseconds since 1970.
+/// Parses a timestamp to milliseconds since the Unix epoch. The default time zone is UTC.
 ///
 /// # Errors
-/// What Java's exception would say, or what Java would have made of it.
+/// Returns the message of Java's exception, or a message that shows how Java would misread the input.
 pub fn parse_datetime(text: &str) -> Result<i64, String> {
     let Some(time) = text.split('T').nth(1).filter(|_| !text.ends_with('T') || text.matches('T').count() > 1) else {
         return Err(
@@ -28,7 +30,7 @@ pub fn parse_datetime(text: &str) -> Result<i64, String> {
     Err(format!("{}: Kafka would take it for {:.3}; {FORM}", refused(), read.at))
 }
 
-/// What Java makes of a text.
+/// The time that Java would parse, and whether it is what the user intended.
 struct Read {
     at: Timestamp,
     is_meant: bool,
@@ -59,23 +61,24 @@ fn read(text: &str) -> Option<Read> {
     let time = DateTime::new(year, month, day, small(hour)?, small(minute)?, small(second)?, nanos).ok()?;
     let offset = jiff::tz::Offset::from_seconds(zone * 60).ok()?;
     let at = offset.to_timestamp(time).ok()?;
-    // As digits of a fraction they are another number than as a count, unless there are three of them.
+    // Java reads the fraction as a count of milliseconds. The two values differ unless there are three digits or all
+    // are zero.
     let fraction_is_count = millis * 10i64.pow(digits) == millis * 1000;
     let is_meant = year_digits >= 4 && fraction_is_count && zone_is_whole && rest.0.trim().is_empty();
     Some(Read { at, is_meant })
 }
 
-/// What is left to read.
+/// The remaining input.
 struct Rest<'a>(&'a str);
 
 impl Rest<'_> {
-    /// A number and how many digits it has; blanks before it do not count.
+    /// Reads a number after optional whitespace, and returns it with its digit count.
     fn number(&mut self) -> Option<(i64, u32)> {
         self.0 = self.0.trim_start_matches([' ', '\t']);
         let end = self.0.find(|c: char| !c.is_ascii_digit()).unwrap_or(self.0.len());
         let (digits, rest) = self.0.split_at(end);
         self.0 = rest;
-        // More digits than fit no field have.
+        // No field has that many digits.
         let number = digits.parse().ok().filter(|_| digits.len() < 12)?;
         Some((number, digits.len() as u32))
     }
@@ -85,7 +88,8 @@ impl Rest<'_> {
         Some(())
     }
 
-    /// Minutes east of Greenwich, and whether that is all that stands there: without a colon, minutes are passed over.
+    /// Reads the UTC offset in minutes, and returns whether all of it was used. Java ignores minutes that do not follow
+    /// a colon.
     fn zone(&mut self) -> Option<(i32, bool)> {
         self.0 = self.0.trim_start_matches([' ', '\t']);
         if let Some(rest) = self.0.strip_prefix('Z') {
@@ -118,7 +122,7 @@ mod tests {
     const HOUR: i64 = 3_600_000;
 
     #[test]
-    fn what_java_reads_as_it_was_meant_is_read_so() {
+    fn accepts_inputs_that_java_reads_correctly() {
         for (text, expected) in [
             ("2026-10-25T02:30:00.000", AT),
             ("2026-10-25T02:30:00.050", AT + 50),
@@ -135,7 +139,7 @@ mod tests {
     }
 
     #[test]
-    fn what_java_would_misread_is_refused_with_the_form_to_write() {
+    fn rejects_inputs_that_java_would_misread() {
         for (text, taken_for) in [
             ("2026-10-25T02:30:00.5Z", "2026-10-25T02:30:00.005Z"),
             ("2026-10-25T02:30:00.50", "2026-10-25T02:30:00.050Z"),
@@ -151,7 +155,7 @@ mod tests {
     }
 
     #[test]
-    fn what_java_refuses_is_refused_in_its_words() {
+    fn parse_errors_match_java() {
         for text in [
             "2026-10-25T02:30:00.123456",
             "2026-10-25T02:30:00",

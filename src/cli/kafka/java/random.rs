@@ -1,11 +1,12 @@
-//! Java's random numbers: with a fixed seed Kafka's tools send the same bytes on every run, and so do ours.
+//! Java's random number generators. Kafka's tools use a fixed seed and send the same bytes on every run, and so do
+//! ours.
 
 /// `java.util.SplittableRandom`.
 #[derive(Clone, Debug)]
 pub struct SplittableRandom(u64);
 
 impl SplittableRandom {
-    /// The sequence of a seed.
+    /// Creates a generator from a seed.
     pub const fn new(seed: u64) -> SplittableRandom {
         SplittableRandom(seed)
     }
@@ -17,7 +18,7 @@ impl SplittableRandom {
         ((z ^ (z >> 28)).wrapping_mul(0xcb24_d0a5_c88c_35b3) >> 32) as u32
     }
 
-    /// A number below `bound`, which is from 1 to 2³¹ - 1.
+    /// Returns a number below `bound`, which must be between 1 and 2³¹ - 1.
     #[inline]
     pub fn below(&mut self, bound: u32) -> u32 {
         let word = self.next();
@@ -27,7 +28,7 @@ impl SplittableRandom {
         let mut u = word >> 1;
         loop {
             let r = u % bound;
-            // Java's sum overflows for what lies in the last, incomplete round of numbers.
+            // Java's sum overflows for values in the last, incomplete interval, which are rejected.
             if u + (bound - 1) - r <= i32::MAX as u32 {
                 return r;
             }
@@ -43,7 +44,7 @@ pub struct Random(u64);
 impl Random {
     const MASK: u64 = (1 << 48) - 1;
 
-    /// The sequence of a seed.
+    /// Creates a generator from a seed.
     pub const fn new(seed: u64) -> Random {
         Random((seed ^ 0x5_DEEC_E66D) & Random::MASK)
     }
@@ -53,7 +54,7 @@ impl Random {
         (self.0 >> 17) as u32
     }
 
-    /// A number below `bound`, which is from 1 to 2³¹ - 1.
+    /// Returns a number below `bound`, which must be between 1 and 2³¹ - 1.
     pub fn below(&mut self, bound: u32) -> u32 {
         let mut u = self.next31();
         if bound.is_power_of_two() {
@@ -74,7 +75,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_sequences_are_javas() {
+    fn sequences_match_java() {
         let mut split = SplittableRandom::new(0);
         let letters: String = (0..32).map(|_| char::from(b'A' + split.below(26) as u8)).collect();
         assert_eq!(letters, "YQHHNEBSEPDNSEIFGAMSUJXKOLTXSPLG");

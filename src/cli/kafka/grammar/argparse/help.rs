@@ -6,9 +6,9 @@ use super::{Argument, Group, Parser, Takes};
 use crate::answer;
 use crate::grammar::usage::pieces;
 
-/// The columns that argparse4j fills when it cannot ask a terminal.
+/// The line width that argparse4j uses when it cannot query a terminal.
 const WIDTH: usize = 75;
-/// Where the descriptions of options begin.
+/// The column where option descriptions start.
 pub(crate) const HELP_INDENT: usize = 25;
 
 impl Argument {
@@ -46,7 +46,7 @@ impl Argument {
 }
 
 impl Parser {
-    /// The usage.
+    /// Returns the usage text.
     pub fn usage(&self) -> String {
         let mut syntaxes: Vec<String> =
             self.arguments.iter().filter(|a| !a.exclusive).map(Argument::short_syntax).collect();
@@ -69,7 +69,7 @@ impl Parser {
         let (mut column, indent) = if out.len() > 30 { (6, 6) } else { (out.len(), out.len()) };
         if column == 6 {
             let _ = write!(out, "\n{:indent$}", "");
-            // The blank behind a long name counts in the line that it begins.
+            // The space after a long program name counts toward the next line.
             column += 1;
         }
         for (n, syntax) in syntaxes.iter().enumerate() {
@@ -84,12 +84,12 @@ impl Parser {
         out
     }
 
-    /// The whole help.
+    /// Returns the full help text.
     pub fn help(&self) -> String {
         self.help_with("")
     }
 
-    /// The whole help, with `commands` between the description and the options.
+    /// Returns the full help text, with `commands` between the description and the options.
     pub(crate) fn help_with(&self, commands: &str) -> String {
         answer::helped();
         let mut out = self.usage();
@@ -124,7 +124,7 @@ impl Parser {
         out
     }
 
-    /// What stderr gets when the command line was refused.
+    /// Returns the text to print on stderr for an invalid command line.
     pub fn error(&self, message: &str, unknown: Option<&str>) -> String {
         answer::usage();
         let mut out = self.usage();
@@ -139,7 +139,7 @@ impl Parser {
     }
 }
 
-/// The words nearest to an unknown one; nothing if none is near.
+/// Suggests the names closest to an unknown one. Returns an empty string if none is close.
 pub(crate) fn did_you_mean(body: &str, words: impl Iterator<Item = (&'static str, &'static str)>) -> String {
     let mut words: Vec<(usize, &str)> =
         words.map(|(name, word)| (if name.starts_with(body) { 0 } else { distance(body, name) }, word)).collect();
@@ -150,7 +150,7 @@ pub(crate) fn did_you_mean(body: &str, words: impl Iterator<Item = (&'static str
     if words.is_empty() { String::new() } else { format!("\nDid you mean:\n\t{}\n", words.join("\n\t")) }
 }
 
-/// The weighted edit distance of argparse4j: a swap is free, a letter more costs 1, another letter 2, one less 4.
+/// Returns argparse4j's weighted edit distance: a swap costs 0, an insertion 1, a substitution 2 and a deletion 4.
 fn distance(from: &str, to: &str) -> usize {
     const SUBSTITUTE: usize = 2;
     const ADD: usize = 1;
@@ -173,7 +173,7 @@ fn distance(from: &str, to: &str) -> usize {
     last[b.len()]
 }
 
-/// Breaks text at [`WIDTH`] columns and fills every line but the last of them with blanks (`TextHelper.wrap`).
+/// Wraps text at [`WIDTH`] columns and justifies every line except the last (`TextHelper.wrap`).
 pub(crate) fn wrap(text: &str, offset: usize, indent: usize) -> String {
     let mut out = String::new();
     let mut line = String::new();
@@ -191,7 +191,7 @@ pub(crate) fn wrap(text: &str, offset: usize, indent: usize) -> String {
     out + &line
 }
 
-/// A line whose blanks are widened, in the middle first, until it ends at [`WIDTH`].
+/// Pads a line to [`WIDTH`] by widening the gaps between words, starting in the middle.
 fn justified(line: &str, column: usize) -> String {
     let trimmed = line.trim_matches(' ');
     let column = column - (line.chars().count() - trimmed.chars().count());
@@ -216,11 +216,11 @@ mod tests {
     use super::*;
 
     #[test]
-    fn lines_are_filled_from_the_middle() {
+    fn justifies_lines_from_the_middle() {
         let line = "word ".repeat(11);
         let filled = justified(&line, line.len());
         assert_eq!(filled.len(), WIDTH);
-        // 21 blanks are missing in ten gaps: two each, and one more in the middle.
+        // 21 spaces are spread over ten gaps: two in each, and one more in the middle.
         assert_eq!(filled, format!("{}word    {}", "word   ".repeat(5), "word   ".repeat(5).trim_end()));
     }
 }

@@ -32,7 +32,7 @@ fn message(line: &str) -> String {
 }
 
 #[test]
-fn a_beginning_stands_for_an_option_and_the_last_value_wins() {
+fn accepts_prefixes_and_last_value_wins() {
     let options = parsed("--to t --num=5 --num 6 --si 1 --thr -1 --props a=b c=d").unwrap();
     assert_eq!((options.value("--topic"), options.number("--num-records")), (Some("t"), Some(6)));
     assert_eq!(options.words("--props").unwrap(), ["a=b", "c=d"]);
@@ -41,7 +41,7 @@ fn a_beginning_stands_for_an_option_and_the_last_value_wins() {
 }
 
 #[test]
-fn errors_are_argparse4js() {
+fn errors_match_argparse4j() {
     for (line, expected) in [
         ("", "argument --num-records is required"),
         ("--topic t --num-records 1", "one of the arguments --size --monotonic is required"),
@@ -61,13 +61,13 @@ fn errors_are_argparse4js() {
 }
 
 #[test]
-fn an_unknown_option_is_answered_with_the_nearest() {
+fn suggests_closest_option() {
     let error = PARSER.error("unrecognized arguments: '--topc'", Some("--topc"));
     assert!(error.ends_with("tool: error: unrecognized arguments: '--topc'\n\nDid you mean:\n\t--topic\n"), "{error}");
 }
 
 #[test]
-fn numbers_are_read_as_java_reads_doubles() {
+fn parses_doubles_like_java() {
     assert_eq!((double("1e3"), double(" -1d "), double("Infinity")), (Some(1e3), Some(-1.0), Some(f64::INFINITY)));
     assert_eq!((double("inf"), double("nan"), double("")), (None, None, None));
 }

@@ -1,7 +1,7 @@
 use super::*;
 
 #[test]
-fn the_command_line_is_judged_in_kafkas_words() {
+fn usage_errors_match_kafka() {
     let b = "--bootstrap-server 127.0.0.1:1";
     for (line, expected) in [
         ("", ABOUT),
@@ -31,7 +31,7 @@ fn the_command_line_is_judged_in_kafkas_words() {
 }
 
 #[test]
-fn a_setting_that_cannot_be_read_ends_the_tool_with_0() {
+fn invalid_timeout_exits_with_0() {
     let (code, out, err) = TOOL.said("--bootstrap-server 127.0.0.1:1 --list --timeout x");
     let why = "Cannot parse argument 'x' of option timeout";
     assert_eq!((code, out), (0, format!("\nError: Executing share group command failed due to {why}\n")));
@@ -39,7 +39,7 @@ fn a_setting_that_cannot_be_read_ends_the_tool_with_0() {
 }
 
 #[test]
-fn only_empty_share_groups_are_asked_to_be_deleted() {
+fn only_empty_share_groups_can_be_deleted() {
     let group = |state: &str| ListedGroup {
         group: "g".into(),
         kind: "Share".into(),

@@ -1,4 +1,4 @@
-//! Where the application goes on reading its input and intermediate topics.
+//! Offset resets for the application's input and intermediate topics.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -90,7 +90,7 @@ impl Reset<'_> {
             self.application
         )?;
         let positions = match self.targets(partitions, streams).await {
-            // Told before the error itself.
+            // Kafka's tool prints this line before the error itself.
             Err(ActionError::Failed(failure))
                 if matches!(
                     failure.exception.as_str(),
@@ -110,7 +110,7 @@ impl Reset<'_> {
         Ok(positions)
     }
 
-    /// Where the options send the partitions.
+    /// Returns the target offset of each partition.
     async fn targets(&self, partitions: &[At], streams: &mut Streams<'_>) -> Result<BTreeMap<At, i64>, ActionError> {
         let options = self.options;
         let ends = streams_reset::ends(&self.cluster, partitions).await.map_err(|e| plain(&e))?;
@@ -203,7 +203,8 @@ impl Reset<'_> {
     }
 }
 
-/// Bends wishes to what the logs hold. What stands at the very beginning counts as before it, as in Kafka's tool.
+/// Clamps the requested offsets to the range of each log. As in Kafka's tool, an offset equal to the log start offset
+/// is reported as lower than it.
 fn within(
     mut wishes: Vec<(At, i64)>,
     partitions: &[At],
@@ -232,7 +233,7 @@ fn within(
     }
 }
 
-/// Reads `topic,partition,offset` lines.
+/// Parses a file of `topic,partition,offset` lines.
 fn plan(file: &str) -> Result<Vec<(At, i64)>, ActionError> {
     let text = read_text(file).map_err(|error| match how_to_save(&error) {
         Some(_) => failed("java.io.IOException", format!("{file}: {}", reason(&error))),
@@ -272,21 +273,24 @@ mod tests {
     }
 
     #[test]
-    fn wishes_are_bent_to_the_logs_and_told_of() {
+    fn clamps_offsets_and_prints_warnings() {
         assert_eq!(bent(&[(0, 5), (1, 3)]).unwrap(), (vec![5, 3], String::new()));
         let (positions, told) = bent(&[(0, 2), (1, 7)]).unwrap();
         assert_eq!(positions, [2, 4]);
         assert!(told.contains("New offset (2) is lower than earliest offset. Value will be set to 2\n"));
         assert!(told.contains("New offset (7) is higher than latest offset. Value will be set to 4\n"));
-        assert!(bent(&[(0, 5)]).unwrap_err().starts_with("java.lang.NullPointerException"), "no wish for one");
+        assert!(
+            bent(&[(0, 5)]).unwrap_err().starts_with("java.lang.NullPointerException"),
+            "missing offset for a partition"
+        );
         assert!(
             bent(&[(0, 5), (1, 1), (7, 1)]).unwrap_err().starts_with("java.lang.NullPointerException"),
-            "a stranger"
+            "unknown partition"
         );
     }
 
     #[test]
-    fn a_file_of_offsets_has_three_columns() {
+    fn offsets_file_needs_three_columns() {
         use std::io::Write as _;
         let read = |text: &str| {
             let mut file = tempfile::NamedTempFile::new().unwrap();
