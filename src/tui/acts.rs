@@ -1,108 +1,111 @@
-//! What `top` can have done to a cluster. Plain data: whoever runs `top` looks up what an act would come to, and does it.
+//! Operations that `top` can run on a cluster. These are plain data: the caller's [`Operator`] previews and executes
+//! them.
 
 use std::future::Future;
 
 use logbus_ops::groups::reset::ResetPlan;
 use logbus_ops::reassign;
 
-/// Something that changes the cluster.
+/// An operation that changes the cluster.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Act {
-    /// Have the preferred replicas lead a topic, or one partition of it.
+    /// Elects the preferred leaders of a topic, or of one partition.
     Elect(String, Option<i32>),
-    /// Delete a topic and its records.
+    /// Deletes a topic and its records.
     DeleteTopic(String),
-    /// Move where a group stands.
+    /// Resets the committed offsets of a group.
     ResetOffsets(String, ResetTo),
-    /// Delete a group.
+    /// Deletes a group.
     DeleteGroup(String),
-    /// Take every replica off a broker.
+    /// Moves every replica off a broker.
     Drain(i32),
-    /// Stop the move of one partition, or all moves.
+    /// Cancels the reassignment of one partition, or all reassignments.
     CancelMoves(Option<(String, i32)>),
-    /// Take the rates off replication.
+    /// Removes the replication throttles.
     ClearThrottles,
 }
 
-/// Where a group shall stand.
+/// The target of an offset reset.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum ResetTo {
-    /// At the first record kept.
+    /// The log start offset.
     Earliest,
-    /// At the end.
+    /// The log end offset.
     Latest,
-    /// At the first record since a time, as the person wrote it.
+    /// The first record at or after a time, given as the user typed it.
     Time(String),
 }
 
 impl Act {
-    /// What is ordered, in a few words.
+    /// Returns a short description.
     pub fn text(&self) -> String {
         match self {
-            Act::Elect(topic, None) => format!("elect the preferred leaders of {topic}"),
-            Act::Elect(topic, Some(partition)) => format!("elect the preferred leader of {topic}-{partition}"),
+            Act::Elect(topic, None) => format!("elect preferred leaders for {topic}"),
+            Act::Elect(topic, Some(partition)) => format!("elect the preferred leader for {topic}-{partition}"),
             Act::DeleteTopic(topic) => format!("delete topic {topic} and its records"),
-            Act::ResetOffsets(group, ResetTo::Earliest) => format!("set group {group} back to the first records"),
-            Act::ResetOffsets(group, ResetTo::Latest) => format!("set group {group} to the end"),
-            Act::ResetOffsets(group, ResetTo::Time(time)) if time.is_empty() => format!("set group {group} to a time"),
-            Act::ResetOffsets(group, ResetTo::Time(time)) => format!("set group {group} to {time}"),
+            Act::ResetOffsets(group, ResetTo::Earliest) => format!("reset group {group} to the earliest offsets"),
+            Act::ResetOffsets(group, ResetTo::Latest) => format!("reset group {group} to the latest offsets"),
+            Act::ResetOffsets(group, ResetTo::Time(time)) if time.is_empty() => {
+                format!("reset group {group} to a time")
+            }
+            Act::ResetOffsets(group, ResetTo::Time(time)) => format!("reset group {group} to {time}"),
             Act::DeleteGroup(group) => format!("delete group {group} and its offsets"),
-            Act::Drain(broker) => format!("drain broker {broker}: move every replica to others"),
-            Act::CancelMoves(None) => "cancel all moves".to_owned(),
-            Act::CancelMoves(Some((topic, partition))) => format!("cancel the move of {topic}-{partition}"),
-            Act::ClearThrottles => "take all rates off replication".to_owned(),
+            Act::Drain(broker) => format!("drain broker {broker}: move all replicas to other brokers"),
+            Act::CancelMoves(None) => "cancel all reassignments".to_owned(),
+            Act::CancelMoves(Some((topic, partition))) => format!("cancel the reassignment of {topic}-{partition}"),
+            Act::ClearThrottles => "remove all replication throttles".to_owned(),
         }
     }
 
-    /// The name that is to be typed before it is done, where nothing brings back what is gone.
+    /// Returns the name that the user must type to confirm an irreversible operation.
     pub fn name_to_type(&self) -> Option<&str> {
         if let Act::DeleteTopic(topic) = self { Some(topic) } else { None }
     }
 }
 
-/// What an act would come to.
+/// The result of a dry run of an operation.
 #[derive(Clone, Debug)]
 pub struct Foreseen {
-    /// The act.
+    /// The operation.
     pub act: Act,
-    /// What will happen, a sentence a line.
+    /// Summary of the effects, one sentence per line.
     pub says: Vec<String>,
-    /// What it touches, a row each.
+    /// The affected resources, one per row.
     pub sheet: Sheet,
-    /// The command that does the same.
+    /// The equivalent command line.
     pub command: String,
-    /// What is to be done, as it was shown; none where nothing can or need be done.
+    /// The plan to execute, exactly as shown. `None` if nothing can or needs to be done.
     pub plan: Option<Plan>,
 }
 
 /// Rows of text under a header.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Sheet {
-    /// The names of the columns, and whether they have numbers.
+    /// The name of each column, and whether it is numeric.
     pub columns: Vec<(String, bool)>,
     /// The rows.
     pub rows: Vec<Vec<String>>,
 }
 
-/// What is to be done, where the act alone does not say it.
+/// Details that are needed to execute an operation.
 #[derive(Clone, Debug)]
 pub enum Plan {
-    /// The act says it all.
+    /// The operation needs no further details.
     AsOrdered,
-    /// These offsets.
+    /// The offsets to commit.
     Offsets(ResetPlan),
-    /// These replicas.
+    /// The reassignment to start.
     Replicas(reassign::Plan),
 }
 
-/// An answer, or in the words of the command why there is none, a line each.
+/// A value, or the lines of the error that the equivalent command would print.
 pub type Told<T> = Result<T, Vec<String>>;
 
-/// Who looks up and carries out what `top` is told to do.
+/// Previews and executes the operations that the user requests in `top`.
 pub trait Operator: Send + Sync + 'static {
-    /// Looks up what an act would do, and changes nothing.
+    /// Previews an operation without changing anything.
     fn foresee(&self, act: Act) -> impl Future<Output = Told<Foreseen>> + Send;
 
-    /// Does what was foreseen; says what came of it, the sentence that matters first.
+    /// Executes a previewed operation. Returns lines that describe the outcome, the most important first.
     fn carry_out(&self, foreseen: Foreseen) -> impl Future<Output = Told<Vec<String>>> + Send;
 }

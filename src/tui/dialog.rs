@@ -1,5 +1,5 @@
-//! What is talked over with the person before and after an act. Pure: nothing happens without the confirming key, and then
-//! exactly what was shown.
+//! Dialogs that choose, confirm and report an operation. This module is pure. Nothing runs until the user confirms, and
+//! then exactly the previewed plan runs.
 
 use super::acts::{Act, Foreseen, ResetTo, Told};
 use super::model::{Model, Notice};
@@ -7,68 +7,68 @@ use super::update::{Effect, Key};
 use logbus_watch::details::{Question, Reading};
 use logbus_watch::events::Incident;
 
-/// Bound on what is typed: longer than any topic name.
+/// Maximum length of typed text, which is longer than any topic name.
 const LONGEST: usize = 256;
-/// Rows that a page key moves.
+/// Rows that a page key scrolls.
 const PAGE: usize = 10;
 
-/// Where the talk is.
+/// The state of the open dialog.
 #[derive(Clone, Debug)]
 pub enum Dialog {
-    /// Which act shall it be?
+    /// The menu of operations.
     Choose {
-        /// The acts, each with its key.
+        /// The operations, each with its key.
         choices: Vec<(char, Act)>,
-        /// The one under the cursor.
+        /// Index of the selected operation.
         at: usize,
     },
-    /// To which time shall the group go?
+    /// A prompt for the time to reset a group to.
     Time {
         /// The group.
         group: String,
-        /// What is typed so far.
+        /// The text typed so far.
         text: String,
     },
-    /// From which offset shall records be read?
+    /// A prompt for the offset to read records from.
     Offset {
-        /// Where they are read.
+        /// The topic or partition to read.
         reading: Reading,
-        /// What is typed so far.
+        /// The text typed so far.
         text: String,
     },
-    /// To which moment of the recording?
+    /// A prompt for the time to seek to in a recording.
     Moment {
-        /// What is typed so far.
+        /// The text typed so far.
         text: String,
     },
-    /// What it would do is being looked up.
+    /// The preview is loading.
     LookingUp(Act),
-    /// Shall this be done?
+    /// A prompt to confirm the operation.
     Confirm {
-        /// What would happen.
+        /// The preview.
         foreseen: Box<Foreseen>,
-        /// What is typed of the name that confirms it.
+        /// The part of the confirmation name typed so far.
         typed: String,
-        /// The row in sight.
+        /// Index of the selected row.
         at: usize,
     },
-    /// It is being done.
+    /// The operation is running.
     Doing(Act),
-    /// What came of it.
+    /// The outcome of the operation.
     Over {
-        /// The act.
+        /// The operation.
         act: Act,
-        /// Whether it was refused.
+        /// Whether it failed.
         is_bad: bool,
-        /// A line each.
+        /// The lines to show.
         lines: Vec<String>,
     },
 }
 
-/// How the talk goes on, and what is to be asked or done then.
+/// The next state of the dialog, and the effect to run.
 type Next = (Option<Dialog>, Option<Effect>);
 
-/// What a key makes of it.
+/// Handles a key press in a dialog.
 pub(super) fn press(dialog: Dialog, key: Key) -> Next {
     match (dialog, key) {
         (_, Key::Esc) => (None, None),
@@ -95,13 +95,13 @@ pub(super) fn press(dialog: Dialog, key: Key) -> Next {
             (Some(Dialog::Moment { text }), None)
         }
         (Dialog::Confirm { foreseen, typed, at }, key) => confirm(foreseen, typed, at, key),
-        // Nobody has to wait: what comes of it is told as an event, too.
+        // The user need not wait, because the outcome is also reported as an event.
         (Dialog::Doing(_) | Dialog::Over { .. }, Key::Enter | Key::Char(_)) => (None, None),
         (dialog, _) => (Some(dialog), None),
     }
 }
 
-/// Types a key into a line.
+/// Applies a key press to a line of text.
 pub(super) fn edit(text: &mut String, key: Key) {
     match key {
         Key::Backspace => drop(text.pop()),
@@ -143,7 +143,7 @@ fn confirm(foreseen: Box<Foreseen>, mut typed: String, at: usize, key: Key) -> N
         (_, _, Key::Enter) if foreseen.plan.is_none() => return (None, None),
         _ => {}
     }
-    // Letters are for the name where one is typed.
+    // While a name is being typed, letters do not scroll.
     let is_letter = matches!(key, Key::Char(_)) && wanted.is_some();
     let at = if is_letter { at } else { moved(at, foreseen.sheet.rows.len(), key) };
     (Some(Dialog::Confirm { foreseen, typed, at }), None)
@@ -160,7 +160,7 @@ fn moved(at: usize, rows: usize, key: Key) -> usize {
     to.min(rows.saturating_sub(1))
 }
 
-/// Shows what was looked up, if the person still waits for it.
+/// Shows a preview if the user is still waiting for it.
 pub(super) fn foreseen(model: &mut Model, act: Act, told: Told<Foreseen>) {
     if !matches!(&model.dialog, Some(Dialog::LookingUp(wanted)) if *wanted == act) {
         return;
@@ -171,14 +171,14 @@ pub(super) fn foreseen(model: &mut Model, act: Act, told: Told<Foreseen>) {
     });
 }
 
-/// What came of an act, as an event.
+/// Converts the outcome of an operation to an event.
 pub(super) fn incident_of(act: &Act, at: i64, told: &Told<Vec<String>>) -> Incident {
     let (Ok(lines) | Err(lines)) = told;
     let text = lines.first().cloned().unwrap_or_else(|| act.text());
-    Incident { at, text: format!("from here: {text}"), bad: told.is_err() }
+    Incident { at, text: format!("from top: {text}"), bad: told.is_err() }
 }
 
-/// Notes what came of an act: as an event, on the last line, and where the person waits for it.
+/// Reports the outcome of an operation as an event, in the footer, and in the dialog if it is still open.
 pub(super) fn done(model: &mut Model, act: Act, at: i64, told: Told<Vec<String>>) {
     model.picture.note(incident_of(&act, at, &told));
     let is_bad = told.is_err();
@@ -186,7 +186,7 @@ pub(super) fn done(model: &mut Model, act: Act, at: i64, told: Told<Vec<String>>
     let text = lines.first().cloned().unwrap_or_else(|| act.text());
     model.notice = Some(Notice { at, text, is_bad });
     if matches!(&model.dialog, Some(Dialog::Doing(begun)) if *begun == act) {
-        // A single good sentence is on the last line: no key has to be pressed for it.
+        // A one-line success fits in the footer, so no dialog has to be dismissed.
         model.dialog = (is_bad || lines.len() > 1).then_some(Dialog::Over { act, is_bad, lines });
     }
 }
@@ -215,7 +215,7 @@ mod tests {
     }
 
     #[test]
-    fn a_topic_goes_only_once_its_whole_name_is_typed() {
+    fn deleting_a_topic_requires_typing_its_full_name() {
         for typed in ["\n", "y", "click\n", "clicksy\n", "clicks"] {
             assert!(topic_is_to_go(typed).effects.is_empty(), "{typed:?}");
         }
@@ -226,7 +226,7 @@ mod tests {
     }
 
     #[test]
-    fn escape_leaves_everything_as_it_is_and_a_late_answer_opens_nothing() {
+    fn escape_cancels_and_a_late_preview_is_ignored() {
         let model = update(topic_is_to_go("clicks"), Event::Key(Key::Esc));
         assert!(model.dialog.is_none() && model.effects.is_empty());
         let late = update(model, Event::Foreseen(Act::DeleteTopic("clicks".into()), Err(vec!["gone".into()])));
@@ -234,7 +234,7 @@ mod tests {
     }
 
     #[test]
-    fn what_came_of_it_is_an_event_whether_anybody_waited_or_not() {
+    fn outcome_is_an_event_even_if_the_dialog_was_closed() {
         let act = Act::DeleteGroup("billing".into());
         let refused = vec!["cannot delete group billing: it has members".to_owned(), "hint: stop them".to_owned()];
         for dialog in [None, Some(Dialog::Doing(act.clone()))] {
@@ -243,16 +243,16 @@ mod tests {
             let model = update(model, Event::Done(act.clone(), 7, Err(refused.clone())));
             let incident = model.picture.incidents.back().unwrap();
             assert_eq!((incident.at, incident.bad), (7, true));
-            assert_eq!(incident.text, "from here: cannot delete group billing: it has members");
+            assert_eq!(incident.text, "from top: cannot delete group billing: it has members");
             assert_eq!(matches!(&model.dialog, Some(Dialog::Over { lines, .. }) if *lines == refused), waits);
         }
         let model = Model { dialog: Some(Dialog::Doing(act.clone())), ..Model::default() };
         let model = update(model, Event::Done(act, 7, Ok(vec!["deleted billing".into()])));
-        assert!(model.dialog.is_none(), "there is nothing more to read than the last line");
+        assert!(model.dialog.is_none(), "the footer already shows the whole outcome");
     }
 
     #[test]
-    fn a_time_is_asked_for_before_anything_is_looked_up() {
+    fn prompts_for_the_time_before_previewing() {
         let choices = vec![('t', Act::ResetOffsets("g".into(), ResetTo::Time(String::new())))];
         let model = Model { dialog: Some(Dialog::Choose { choices, at: 0 }), ..Model::default() };
         let model = press(model, "t\n");

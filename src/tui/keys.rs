@@ -1,11 +1,11 @@
-//! The one table of keys: the handler looks actions up in it and the help page prints it, so they cannot disagree.
+//! Key bindings. The key handler and the help page use the same table, so they cannot disagree.
 //!
-//! `update` reads what they mean.
+//! `update` implements the actions.
 
 use super::model::Screen;
 use super::update::Key;
 
-/// What a key does outside the filter line.
+/// The action of a key when the filter is not being edited.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Action {
     Show(Screen),
@@ -38,7 +38,7 @@ pub(super) enum Action {
     Quit,
 }
 
-/// Where a key means this.
+/// The mode in which a binding applies.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum When {
     Always,
@@ -48,7 +48,7 @@ pub(super) enum When {
     Replay,
 }
 
-/// A line of the help page: its keys, as shown and as pressed, and what they do.
+/// A line of the help page: the label, the description and the keys.
 pub(super) struct Binding {
     pub when: When,
     pub label: &'static str,
@@ -61,7 +61,7 @@ pub(super) const BINDINGS: &[Binding] = &[
     Binding {
         when: When::Always,
         label: "1-9",
-        does: "go to a tab",
+        does: "switch to a tab",
         keys: &[
             (Key::Char('1'), Action::Show(Screen::Overview)),
             (Key::Char('2'), Action::Show(Screen::Topics)),
@@ -88,7 +88,7 @@ pub(super) const BINDINGS: &[Binding] = &[
     Binding {
         when: When::Always,
         label: "↑ ↓ j k",
-        does: "move by a row",
+        does: "move up or down one row",
         keys: &[
             (Key::Up, Action::Up),
             (Key::Char('k'), Action::Up),
@@ -99,7 +99,7 @@ pub(super) const BINDINGS: &[Binding] = &[
     Binding {
         when: When::Always,
         label: "PgUp PgDn",
-        does: "move by a page",
+        does: "move up or down one page",
         keys: &[(Key::PageUp, Action::PageUp), (Key::PageDown, Action::PageDown)],
     },
     Binding {
@@ -122,43 +122,43 @@ pub(super) const BINDINGS: &[Binding] = &[
     Binding {
         when: When::Live,
         label: "a",
-        does: "act on the row: leaders, offsets, moves, drain, delete",
+        does: "actions: elect leaders, reset offsets, cancel moves, drain, delete",
         keys: &[(Key::Char('a'), Action::Act)],
     },
     Binding {
         when: When::Live,
         label: "m o",
-        does: "the last messages of a topic or partition; those from an offset",
+        does: "show the latest messages; show messages from an offset",
         keys: &[(Key::Char('m'), Action::Records), (Key::Char('o'), Action::FromOffset)],
     },
     Binding {
         when: When::Always,
         label: "Esc",
-        does: "drop the filter; back, step by step",
+        does: "clear the filter, or go back",
         keys: &[(Key::Esc, Action::Back)],
     },
     Binding {
         when: When::Always,
         label: "/",
-        does: "filter rows by name; a leading ! inverts",
+        does: "filter rows by name; a leading ! inverts the filter",
         keys: &[(Key::Char('/'), Action::EditFilter)],
     },
     Binding {
         when: When::Always,
         label: "s S",
-        does: "sort by the next column; turn the order round",
+        does: "sort by the next column; reverse the order",
         keys: &[(Key::Char('s'), Action::NextSort), (Key::Char('S'), Action::ReverseSort)],
     },
     Binding {
         when: When::Always,
         label: "!",
-        does: "only rows with a fault",
+        does: "show only rows with problems",
         keys: &[(Key::Char('!'), Action::ToggleFaults)],
     },
     Binding {
         when: When::Live,
         label: "f + -",
-        does: "freeze the screen, or let it run; sample less or more often",
+        does: "freeze or unfreeze the screen; poll less often; poll more often",
         keys: &[
             (Key::Char('f'), Action::ToggleFreeze),
             (Key::Char(' '), Action::ToggleFreeze),
@@ -169,7 +169,7 @@ pub(super) const BINDINGS: &[Binding] = &[
     Binding {
         when: When::Replay,
         label: "Space + -",
-        does: "stop time, or let it run; twice or half as fast",
+        does: "pause or resume; double the speed; halve the speed",
         keys: &[
             (Key::Char(' '), Action::ToggleFreeze),
             (Key::Char('f'), Action::ToggleFreeze),
@@ -180,7 +180,7 @@ pub(super) const BINDINGS: &[Binding] = &[
     Binding {
         when: When::Replay,
         label: ", . [ ]",
-        does: "a look back or on; a minute back or on",
+        does: "step back or forward by one poll; by one minute",
         keys: &[
             (Key::Char(','), Action::Step(-1)),
             (Key::Char('.'), Action::Step(1)),
@@ -191,7 +191,7 @@ pub(super) const BINDINGS: &[Binding] = &[
     Binding {
         when: When::Replay,
         label: "n N t",
-        does: "to the next event, to the one before, to a time",
+        does: "jump to the next event; the previous event; a time",
         keys: &[
             (Key::Char('n'), Action::NextEvent),
             (Key::Char('N'), Action::PreviousEvent),
@@ -201,7 +201,7 @@ pub(super) const BINDINGS: &[Binding] = &[
     Binding {
         when: When::Always,
         label: "? q",
-        does: "this page; quit",
+        does: "show this help; quit",
         keys: &[
             (Key::Char('?'), Action::ToggleHelp),
             (Key::Char('h'), Action::ToggleHelp),
@@ -211,13 +211,14 @@ pub(super) const BINDINGS: &[Binding] = &[
     },
 ];
 
-/// The lines of the help page.
+/// Returns the bindings that the help page lists.
 pub(super) fn bindings(is_replay: bool) -> impl Iterator<Item = &'static Binding> {
     let other = if is_replay { When::Live } else { When::Replay };
     BINDINGS.iter().filter(move |b| b.when != other)
 }
 
-/// What a key does. What a recording does not have is still asked for there, to be told so.
+/// Returns the action of a key. Live-only keys also match in a recording, so that `top` can explain why they do not
+/// work.
 pub(super) fn action(key: Key, is_replay: bool) -> Option<Action> {
     let others = BINDINGS.iter().filter(|b| is_replay && b.when == When::Live);
     let mut all = bindings(is_replay).chain(others).flat_map(|b| b.keys);

@@ -1,8 +1,12 @@
-//! `logbus top`: the cluster on one screen, live. Elm's shape: [`model`] holds the picture of the cluster and what the person
-//! chose, [`update`] is the only writer of it and pure, [`view`] turns it into cells and returns nothing, [`run`] owns
-//! the clock and the tasks that ask, or `play` a recording in their place. What shall be asked or done beyond that is an [`Effect`] in the model,
-//! which [`run`] carries out and answers with an event. What is known and said of the cluster comes from `logbus_watch`; no rule
-//! of it and no widget state may live here.
+//! `logbus top`: a live view of the cluster in the terminal.
+//!
+//! The crate follows the Elm architecture. [`model`] holds the cluster state and the UI state. [`update`] is pure and
+//! is the only writer of the model. [`view`] renders the model. [`run`] owns the clock and the polling tasks, and
+//! `play` replaces them with a recording. Any other I/O is an [`Effect`] in the model, which [`run`] executes and
+//! completes with an event.
+//!
+//! The cluster state and its wording come from `logbus_watch`. This crate must contain no rules about the cluster and
+//! no widget state.
 
 pub mod acts;
 mod dialog;

@@ -1,9 +1,9 @@
-//! Which acts go with the row under the cursor, each with its key.
+//! The operations available for the selected row, each with its key.
 
 use super::acts::{Act, ResetTo};
 use super::model::{Model, Open, Screen};
 
-/// The acts to choose from, the harmless first.
+/// Returns the available operations, the least destructive first.
 pub(super) fn choices(model: &Model) -> Vec<(char, Act)> {
     let ui = &model.ui;
     let row = ui.cursor[ui.screen.index()].key.clone();

@@ -1,4 +1,4 @@
-//! What `top` shows: what is known of the cluster, and what the person chose. Plain data: no widget, no clock.
+//! The state of `top`: the cluster state and the UI state. Plain data, without widgets or a clock.
 
 use super::dialog::Dialog;
 use super::replay::Replay;
@@ -10,29 +10,29 @@ use logbus_watch::parts::Part;
 /// A tab.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub enum Screen {
-    /// What is wrong, and who lags.
+    /// Problems and lagging groups.
     #[default]
     Overview,
-    /// A row a topic.
+    /// One row per topic.
     Topics,
-    /// A row a partition.
+    /// One row per partition.
     Partitions,
-    /// A row a group.
+    /// One row per group.
     Groups,
-    /// A row a broker.
+    /// One row per broker.
     Brokers,
-    /// What moves where, and how far it is.
+    /// Reassignments and their progress.
     Moves,
-    /// Who keeps the metadata.
+    /// The metadata quorum.
     Quorum,
-    /// What happened.
+    /// The event log.
     Events,
-    /// Which transactions are open.
+    /// Open transactions.
     Transactions,
 }
 
 impl Screen {
-    /// The tabs in order; the key of each is its place, counted from one.
+    /// The tabs in order. The key of a tab is its position, counted from one.
     pub const ALL: [Screen; 9] = [
         Screen::Overview,
         Screen::Topics,
@@ -45,7 +45,7 @@ impl Screen {
         Screen::Transactions,
     ];
 
-    /// What the tab says.
+    /// Returns the title of the tab.
     pub const fn title(self) -> &'static str {
         match self {
             Screen::Overview => "Overview",
@@ -60,7 +60,7 @@ impl Screen {
         }
     }
 
-    /// The same where all tabs have to stand in 80 columns.
+    /// Returns a title that is short enough for all tabs to fit in 80 columns.
     pub const fn short_title(self) -> &'static str {
         match self {
             Screen::Partitions => "Parts",
@@ -69,7 +69,7 @@ impl Screen {
         }
     }
 
-    /// What is asked for only while this tab is in front.
+    /// Returns the part that is polled only while this tab is active.
     pub const fn needs(self) -> Option<Part> {
         match self {
             Screen::Moves => Some(Part::Moves),
@@ -79,97 +79,97 @@ impl Screen {
         }
     }
 
-    /// Its place among the tabs.
+    /// Returns the position of the tab.
     pub fn index(self) -> usize {
         Screen::ALL.iter().position(|s| *s == self).unwrap_or(0)
     }
 }
 
-/// The order of a table.
+/// The sort order of a table.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Sort {
     /// Index of the column among the screen's sortable columns.
     pub column: usize,
-    /// Whether it runs against the column's natural direction.
+    /// Whether the column's default direction is reversed.
     pub reversed: bool,
 }
 
-/// The row under the cursor: by name, so that it stays on its row when the table re-sorts; by place when the row goes.
+/// The selected row. It is tracked by key, so that it survives a re-sort, and by index if the row disappears.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Cursor {
-    /// Its place in the rows last seen.
+    /// The last known index of the row.
     pub index: usize,
-    /// The key of the row, none until the first move.
+    /// The key of the row. `None` until the cursor first moves.
     pub key: Option<String>,
 }
 
-/// What is open on a tab, in place of all its rows.
+/// A detail view that replaces the table of a tab.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Open {
     /// The partitions of a group.
     Group(String),
-    /// The partitions of a topic, and what is set on it.
+    /// The partitions and configs of a topic.
     Topic(String),
-    /// A broker: its directories, and what is set on it.
+    /// The log directories and configs of a broker.
     Broker(i32),
-    /// Records that were read.
+    /// A list of records.
     Records(Reading),
-    /// One of them whole, by the key of its row.
+    /// One record in full, identified by the key of its row.
     Record(Reading, String),
 }
 
-/// Where the person was before something was opened.
+/// The UI state to restore when a detail view is closed.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Place {
     /// The tab.
     pub screen: Screen,
-    /// What was open on it.
+    /// The detail view that was open.
     pub open: Option<Open>,
-    /// Its filter.
+    /// The filter.
     pub filter: String,
-    /// Whether only rows with something wrong were shown.
+    /// Whether only rows with problems were shown.
     pub faults_only: bool,
-    /// Its cursor.
+    /// The cursor.
     pub cursor: Cursor,
-    /// Its order.
+    /// The sort order.
     pub sort: Sort,
 }
 
-/// What is known of the thing that is open.
+/// The data of the open detail view.
 #[derive(Clone, Debug)]
 pub struct Details {
-    /// What was asked.
+    /// The request.
     pub question: Question,
-    /// When, in milliseconds since the epoch.
+    /// Time of the request, in milliseconds since the epoch.
     pub asked: i64,
-    /// The last answer.
+    /// The last response.
     pub answer: Option<Result<Answer, String>>,
 }
 
-/// What the person chose.
+/// The UI state.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Ui {
-    /// The tab.
+    /// The active tab.
     pub screen: Screen,
-    /// What is open on it.
+    /// The open detail view.
     pub open: Option<Open>,
-    /// The way back, the last step at the end.
+    /// The navigation history, most recent last.
     pub trail: Vec<Place>,
-    /// The order of each tab.
+    /// The sort order of each tab.
     pub sort: [Sort; Screen::ALL.len()],
     /// The cursor of each tab.
     pub cursor: [Cursor; Screen::ALL.len()],
-    /// Only rows whose name contains this; `!` in front inverts.
+    /// Text that a row's name must contain. A leading `!` inverts the filter.
     pub filter: String,
-    /// Typing goes to the filter.
+    /// Whether key presses edit the filter.
     pub editing_filter: bool,
-    /// Only rows with something wrong.
+    /// Whether only rows with problems are shown.
     pub faults_only: bool,
-    /// New answers are held back.
+    /// Whether the screen is frozen, so that new poll results are ignored.
     pub frozen: bool,
-    /// The help page is up.
+    /// Whether the help page is shown.
     pub help: bool,
-    /// Rows that a page key moves: the height of the table last drawn.
+    /// Rows that a page key scrolls: the height of the table last drawn.
     pub page: usize,
 }
 
@@ -192,44 +192,44 @@ impl Default for Ui {
 }
 
 impl Ui {
-    /// The group whose partitions are open.
+    /// Returns the group whose partitions are open.
     pub fn group(&self) -> Option<&str> {
         if let Some(Open::Group(group)) = &self.open { Some(group) } else { None }
     }
 }
 
-/// What came of an act, for the last line of the screen.
+/// The outcome of an operation, shown in the footer.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Notice {
-    /// When it came, in milliseconds since the epoch.
+    /// Time of the outcome, in milliseconds since the epoch.
     pub at: i64,
-    /// In one line.
+    /// A one-line message.
     pub text: String,
-    /// Whether it was refused.
+    /// Whether the operation failed.
     pub is_bad: bool,
 }
 
-/// Everything that a frame is drawn from.
+/// All state needed to draw a frame.
 #[derive(Clone, Debug, Default)]
 pub struct Model {
-    /// What is known of the cluster.
+    /// The cluster state.
     pub picture: Picture,
-    /// What the person chose.
+    /// The UI state.
     pub ui: Ui,
-    /// What is known of the thing that is open.
+    /// The data of the open detail view.
     pub details: Option<Details>,
-    /// What is talked over with the person: an act, what it would do, what came of it.
+    /// The open dialog.
     pub dialog: Option<Dialog>,
-    /// What came of the last act.
+    /// The outcome of the last operation.
     pub notice: Option<Notice>,
-    /// What is to be asked or done outside: whoever runs the model takes it out.
+    /// Pending I/O, which the event loop takes and executes.
     pub effects: Vec<Effect>,
-    /// The recording that is shown in place of a cluster.
+    /// The recording being replayed instead of a live cluster.
     pub replay: Option<Replay>,
-    /// Whether what is seen is kept in a file; false where that has failed.
+    /// Recording status: `None` if not recording, and `Some(false)` if recording has failed.
     pub tape: Option<bool>,
-    /// Where we connect to, for the line shown before the first answer.
+    /// The bootstrap servers, shown until the first response arrives.
     pub bootstrap: String,
-    /// The person wants to leave.
+    /// Whether the user has asked to quit.
     pub quit: bool,
 }

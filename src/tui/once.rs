@@ -1,4 +1,4 @@
-//! `top --once`: one frame as text, of two looks.
+//! `top --once`: polls twice and prints one frame as text.
 
 use std::io::{self, IsTerminal, Write};
 use std::sync::Arc;
@@ -14,19 +14,19 @@ use logbus_watch::findings::{Lack, lacking_of, lacks};
 use logbus_watch::looks::{Source, look_at, now_ms};
 use logbus_watch::parts::Part;
 
-/// Prints the frame; the answer is what it lacks.
+/// Prints the frame and returns the data that is missing from it.
 pub(super) async fn print(source: &Arc<impl Source>, model: Model, options: &Options) -> Result<Vec<Lack>, TopError> {
     let (model, lacks) = look(source, model, options).await?;
     let (width, height) = options.size.unwrap_or_else(size_from_env);
     match io::stdout().lock().write_all(frame_as_text(&model, width, height).as_bytes()) {
-        // The reader of the pipe has seen enough.
+        // The reader closed the pipe.
         Err(e) if e.kind() == io::ErrorKind::BrokenPipe => {}
         written => written?,
     }
     Ok(lacks)
 }
 
-/// Looks twice, an interval apart, so that rates have a value; the answer is also what is missing.
+/// Polls twice, one interval apart, so that rates can be computed. Also returns the data that is missing.
 pub(super) async fn look(
     source: &Arc<impl Source>,
     mut model: Model,
@@ -54,7 +54,8 @@ pub(super) async fn look(
     Ok((model, lacks))
 }
 
-/// The terminal's size; in a pipe, that of `COLUMNS` and `LINES`, else the smallest that everything is laid out for.
+/// Returns the terminal size. In a pipe, uses `COLUMNS` and `LINES`, or else 80×24, the smallest size that the layout
+/// is designed for.
 pub(super) fn size_from_env() -> (u16, u16) {
     if io::stdout().is_terminal()
         && let Ok(size) = terminal::size()

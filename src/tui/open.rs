@@ -1,4 +1,4 @@
-//! Going into things and back, step by step, and what is asked for them. Pure, as all that `update` calls.
+//! Navigation into and out of detail views, and the requests for their data. Pure, like everything that `update` calls.
 
 use super::dialog::Dialog;
 use super::model::{Cursor, Details, Model, Open, Place, Screen, Sort};
@@ -9,18 +9,18 @@ use logbus_model::visible_line;
 use logbus_watch::details::{Answer, Question, ReadRecord, Reading};
 use logbus_watch::format;
 
-/// What is known of an open thing is asked for again after so many milliseconds; records stay as they were read.
+/// Refresh interval of a detail view. Records are not refreshed.
 const LASTS_MS: i64 = 10_000;
-/// Cells of a line of a record: it is whole on the narrowest screen that everything is laid out for.
+/// Width of a line of a record, chosen to fit an 80-column screen.
 const LINE: usize = 77;
 
-/// The key of the row under the cursor.
+/// Returns the key of the selected row.
 fn row(model: &mut Model) -> Option<String> {
     move_cursor(model, |index, _| index);
     model.ui.cursor[model.ui.screen.index()].key.clone()
 }
 
-/// Opens the row under the cursor.
+/// Opens the selected row.
 pub(super) fn enter(model: &mut Model) {
     let Some(key) = row(model) else { return };
     let next = match (&model.ui.open, model.ui.screen) {
@@ -71,17 +71,17 @@ fn first_unread(model: &Model, key: &str) -> Option<i64> {
     }
 }
 
-/// Asks for the offset to read records from.
+/// Prompts for the offset to read records from.
 pub(super) fn ask_offset(model: &mut Model) {
     if let Some(Open::Records(reading)) = &model.ui.open {
         model.dialog = Some(Dialog::Offset { reading: reading.clone(), text: String::new() });
     }
 }
 
-/// Reads records from another place of the same log.
+/// Reads records from another position in the same log.
 pub(super) fn read(model: &mut Model, reading: Reading) {
     let at = model.ui.screen.index();
-    // From an offset on they are shown as they stand in the log.
+    // Records read from an offset are shown in log order.
     model.ui.sort[at] = Sort { column: usize::from(reading.from.is_some()), reversed: false };
     model.ui.cursor[at] = Cursor::default();
     model.ui.open = Some(Open::Records(reading));
@@ -91,7 +91,7 @@ pub(super) fn read(model: &mut Model, reading: Reading) {
 fn go(model: &mut Model, screen: Screen, open: Open) {
     let ui = &mut model.ui;
     let at = ui.screen.index();
-    // Where nothing can be wrong, rows without a fault are all there is.
+    // Other detail views have no rows with problems, so the filter would hide everything.
     let keeps_faults = matches!(open, Open::Group(_) | Open::Topic(_));
     let faults_only = ui.faults_only;
     ui.faults_only &= keeps_faults;
@@ -110,7 +110,7 @@ fn go(model: &mut Model, screen: Screen, open: Open) {
     ask(model);
 }
 
-/// Drops the filter; then goes back to where the person was.
+/// Clears the filter if there is one, and otherwise returns to the previous view.
 pub(super) fn back(model: &mut Model) {
     let ui = &mut model.ui;
     if !ui.filter.is_empty() {
@@ -125,7 +125,7 @@ pub(super) fn back(model: &mut Model) {
     }
 }
 
-/// Asks for what is open, unless that was done.
+/// Requests the data of the open view, unless it is already requested.
 pub(super) fn ask(model: &mut Model) {
     let question = match &model.ui.open {
         Some(Open::Broker(id)) => Question::Broker(*id),
@@ -139,7 +139,7 @@ pub(super) fn ask(model: &mut Model) {
     }
 }
 
-/// Asks again once the last answer is old.
+/// Repeats the request once the last response is stale.
 pub(super) fn refresh(model: &mut Model) {
     let now = model.picture.now;
     let Some(details) = &mut model.details else { return };
@@ -150,14 +150,14 @@ pub(super) fn refresh(model: &mut Model) {
     }
 }
 
-/// Takes an answer, if it is to what is open still.
+/// Stores a response if its view is still open.
 pub(super) fn told(model: &mut Model, question: &Question, answer: Result<Answer, String>) {
     if let Some(details) = model.details.as_mut().filter(|details| details.question == *question) {
         details.answer = Some(answer);
     }
 }
 
-/// The open record, a line each: where it stands, its key, its headers, its value.
+/// Returns the lines of the open record: position, key, headers and value.
 pub(super) fn record_lines(model: &Model) -> Vec<String> {
     let Some(Open::Record(_, key)) = &model.ui.open else { return Vec::new() };
     let records = match model.details.as_ref().and_then(|details| details.answer.as_ref()) {
@@ -175,13 +175,13 @@ fn lines_of(record: &ReadRecord) -> Vec<String> {
     ];
     texts.extend(record.headers.iter().map(|(name, value)| format!("header {name}: {value}")));
     let Some(value) = &record.value else {
-        texts.push("no value: a tombstone".to_owned());
+        texts.push("value: null (tombstone)".to_owned());
         return texts.iter().flat_map(|text| pieces(text)).collect();
     };
-    texts.push(format!("value, {}:", format::bytes(record.value_bytes as u64)));
+    texts.push(format!("value ({}):", format::bytes(record.value_bytes as u64)));
     texts.extend(value.lines().map(str::to_owned));
     if value.len() < record.value_bytes {
-        texts.push(format!("… the first {} of it", format::bytes(value.len() as u64)));
+        texts.push(format!("… truncated to the first {}", format::bytes(value.len() as u64)));
     }
     texts.iter().flat_map(|text| pieces(text)).collect()
 }
@@ -219,7 +219,7 @@ mod tests {
     }
 
     #[test]
-    fn escape_goes_back_the_way_one_came() {
+    fn escape_retraces_the_navigation_history() {
         let model = press(cluster(), "2\nj\n");
         assert_eq!(model.ui.open, Some(Open::Records(reading(Some(1), None))));
         let record =
@@ -261,7 +261,7 @@ mod tests {
     }
 
     #[test]
-    fn records_are_read_from_the_offset_that_is_typed() {
+    fn reads_records_from_the_typed_offset() {
         let model = press(cluster(), "2mo4x2\n");
         assert_eq!(model.ui.open, Some(Open::Records(reading(None, Some(42)))));
         let wanted = Question::Records(reading(None, Some(42)));
@@ -269,7 +269,7 @@ mod tests {
     }
 
     #[test]
-    fn settings_are_asked_for_again_after_a_while_and_records_are_not() {
+    fn refreshes_configs_but_not_records() {
         let asked = |keys: &str, question: Question, answer: Answer| {
             let model = update(press(cluster(), keys), Event::Told(question, Ok(answer)));
             update(model, Event::Tick(60_000)).effects.len()

@@ -1,4 +1,4 @@
-//! The orders that each table can be in.
+//! The sort orders of each table.
 
 use std::cmp::Ordering;
 
@@ -10,7 +10,7 @@ use logbus_watch::rows::{BrokerRow, GroupRow, OffsetRow, PartitionRow, Row as _,
 /// A sortable column of a screen.
 pub(super) struct SortKey<R> {
     pub title: &'static str,
-    /// The natural direction: names up, numbers down.
+    /// Whether the default direction is descending. Names ascend and numbers descend.
     pub descending: bool,
     pub compare: fn(&R, &R) -> Ordering,
 }
@@ -19,12 +19,12 @@ fn by<R, K: PartialOrd>(key: impl Fn(&R) -> K, a: &R, b: &R) -> Ordering {
     key(a).partial_cmp(&key(b)).unwrap_or(Ordering::Equal)
 }
 
-/// By name, with Kafka's own topics after the users'.
+/// Compares by name, with internal topics last.
 fn by_name(a: &str, b: &str) -> Ordering {
     (a.starts_with("__"), a).cmp(&(b.starts_with("__"), b))
 }
 
-/// The orders of the Topics tab.
+/// Sort keys of the Topics tab.
 pub(super) const TOPIC_SORTS: &[SortKey<TopicRow>] = &[
     SortKey { title: "topic", descending: false, compare: |a, b| by_name(&a.name, &b.name) },
     SortKey { title: "in/s", descending: true, compare: |a, b| by(|r| r.rate_in, a, b) },
@@ -33,7 +33,7 @@ pub(super) const TOPIC_SORTS: &[SortKey<TopicRow>] = &[
     SortKey { title: "state", descending: true, compare: |a, b| by(|r| r.health(), a, b) },
 ];
 
-/// The orders of the Partitions tab.
+/// Sort keys of the Partitions tab.
 pub(super) const PARTITION_SORTS: &[SortKey<PartitionRow>] = &[
     SortKey {
         title: "topic",
@@ -46,7 +46,7 @@ pub(super) const PARTITION_SORTS: &[SortKey<PartitionRow>] = &[
     SortKey { title: "leader", descending: false, compare: |a, b| by(|r| r.sample.leader, a, b) },
 ];
 
-/// The orders of the Groups tab.
+/// Sort keys of the Groups tab.
 pub(super) const GROUP_SORTS: &[SortKey<GroupRow>] = &[
     SortKey { title: "lag time", descending: true, compare: |a, b| by(|r| (r.lag_ms, r.lag), a, b) },
     SortKey { title: "lag", descending: true, compare: |a, b| by(|r| r.lag, a, b) },
@@ -56,7 +56,7 @@ pub(super) const GROUP_SORTS: &[SortKey<GroupRow>] = &[
     SortKey { title: "verdict", descending: true, compare: |a, b| by(|r| r.verdict.doing, a, b) },
 ];
 
-/// The orders of the partitions of an open group.
+/// Sort keys of the partitions of an open group.
 pub(super) const OFFSET_SORTS: &[SortKey<OffsetRow>] = &[
     SortKey {
         title: "topic",
@@ -67,14 +67,14 @@ pub(super) const OFFSET_SORTS: &[SortKey<OffsetRow>] = &[
     SortKey { title: "lag time", descending: true, compare: |a, b| by(|r| r.lag_ms, a, b) },
 ];
 
-/// The orders of the Brokers tab.
+/// Sort keys of the Brokers tab.
 pub(super) const BROKER_SORTS: &[SortKey<BrokerRow>] = &[
     SortKey { title: "id", descending: false, compare: |a, b| a.id.cmp(&b.id) },
     SortKey { title: "leaders", descending: true, compare: |a, b| by(|r| r.leaders, a, b) },
     SortKey { title: "size", descending: true, compare: |a, b| by(|r| r.log_bytes, a, b) },
 ];
 
-/// The orders of the Moves tab.
+/// Sort keys of the Moves tab.
 pub(super) const MOVE_SORTS: &[SortKey<MoveRow>] = &[
     SortKey {
         title: "topic",
@@ -85,7 +85,7 @@ pub(super) const MOVE_SORTS: &[SortKey<MoveRow>] = &[
     SortKey { title: "time left", descending: true, compare: |a, b| by(|r| r.left_ms, a, b) },
 ];
 
-/// The orders of the Quorum tab.
+/// Sort keys of the Quorum tab.
 pub(super) const QUORUM_SORTS: &[SortKey<QuorumRow>] = &[
     SortKey {
         title: "role",
@@ -95,11 +95,11 @@ pub(super) const QUORUM_SORTS: &[SortKey<QuorumRow>] = &[
     SortKey { title: "lag", descending: true, compare: |a, b| by(|r| r.lag, a, b) },
 ];
 
-/// The orders of the Events tab.
+/// Sort keys of the Events tab.
 pub(super) const EVENT_SORTS: &[SortKey<IncidentRow>] =
     &[SortKey { title: "time", descending: true, compare: |a, b| by(|r| r.incident.at, a, b) }];
 
-/// The orders of the Transactions tab.
+/// Sort keys of the Transactions tab.
 pub(super) const TRANSACTION_SORTS: &[SortKey<TransactionRow>] = &[
     SortKey { title: "open for", descending: true, compare: |a, b| by(|r| r.open_ms, a, b) },
     SortKey {
@@ -109,19 +109,19 @@ pub(super) const TRANSACTION_SORTS: &[SortKey<TransactionRow>] = &[
     },
 ];
 
-/// The orders of what is set on a broker.
+/// Sort keys of a broker's configs.
 pub(super) const SETTING_SORTS: &[SortKey<Setting>] = &[
     SortKey { title: "name", descending: false, compare: |a, b| a.name.cmp(&b.name) },
-    SortKey { title: "place", descending: false, compare: |a, b| a.place.cmp(b.place) },
+    SortKey { title: "source", descending: false, compare: |a, b| a.place.cmp(b.place) },
 ];
 
-/// The orders of records: the newest first, or as they stand in the log.
+/// Sort keys of records: newest first, or log order.
 pub(super) const RECORD_SORTS: &[SortKey<ReadRecord>] = &[
     SortKey { title: "time", descending: true, compare: |a, b| by(|r| (r.time, r.offset), a, b) },
     SortKey { title: "offset", descending: false, compare: |a, b| by(|r| (r.partition, r.offset), a, b) },
 ];
 
-/// How many orders a screen has, and the title and direction (true is downwards) of the one chosen.
+/// Returns the number of sort keys of the current screen, the title of the active one, and whether it descends.
 pub(super) fn sort_of(model: &Model) -> (usize, &'static str, bool) {
     fn pick<R>(keys: &[SortKey<R>], sort: Sort) -> (usize, &'static str, bool) {
         let key = &keys[sort.column % keys.len()];

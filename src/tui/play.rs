@@ -1,4 +1,4 @@
-//! `top --replay`: a recording instead of a cluster. Nobody is asked, and nothing can be done.
+//! `top --replay`: shows a recording. It sends no requests and allows no operations.
 
 use std::io::{self, Write as _};
 use std::time::{Duration, Instant};
@@ -15,18 +15,18 @@ use super::update::{Effect, Event, update};
 use super::view::{Theme, draw, frame_as_text};
 use logbus_watch::recording::{Player, Recording};
 
-/// Time between two pictures while time goes by.
+/// Time between frames during playback.
 const FRAME: Duration = Duration::from_millis(200);
 
-/// Shows a recording from a moment on, in milliseconds since the epoch, or from its beginning. With `once` the frame of that
-/// moment, or of the last, is printed.
+/// Replays a recording from `at` (milliseconds since the epoch), or from its start. With `once`, prints the frame at
+/// that time, or the last frame.
 pub async fn replay(recording: Recording, at: Option<i64>, options: Options) -> Result<(), TopError> {
     let (from, until) = recording.span();
     let (events, damage) = (recording.events.clone(), recording.damage.clone());
     let mut model = at_first(&options);
     model.replay = Some(Replay { from, until, events, speed: 1, damage });
     let mut player = Player::new(recording);
-    // The first answers come one after the other.
+    // Skip the first interval, in which the first responses are still arriving.
     let first = from.saturating_add(i64::try_from(options.interval.as_millis()).unwrap_or(0));
     model = shown(model, &mut player, at.unwrap_or(if options.once { until } else { first }));
     if options.once {
@@ -79,9 +79,9 @@ async fn play(
             model = match effect {
                 Effect::Seek(to) => shown(model, player, to),
                 Effect::Inquire(question) => {
-                    update(model, Event::Told(question, Err("a recording does not have it".to_owned())))
+                    update(model, Event::Told(question, Err("not available in a recording".to_owned())))
                 }
-                // They are refused before.
+                // These were rejected earlier.
                 Effect::Foresee(_) | Effect::CarryOut(_) | Effect::Go(_) => model,
             };
         }
@@ -89,7 +89,7 @@ async fn play(
     Ok(())
 }
 
-/// The model with the picture of a moment.
+/// Returns the model with the cluster state at time `to`.
 fn shown(mut model: Model, player: &mut Player, to: i64) -> Model {
     let mut picture = std::mem::take(&mut model.picture);
     let read = player.seek(&mut picture, to);

@@ -1,4 +1,5 @@
-//! `top --record`: what is seen goes into a file, on a thread of its own, so that neither keys nor looks wait for a disk.
+//! `top --record`: writes poll results to a file. A separate thread writes, so that the disk never blocks keys or
+//! polls.
 
 use std::fs::File;
 use std::io::{self, Write as _};
@@ -20,7 +21,7 @@ use logbus_watch::looks::Source;
 use logbus_watch::parts::Looked;
 use logbus_watch::recording::Recorder;
 
-/// So many looks wait for a slow disk; more are left out, as the next ones say the same anew.
+/// Number of poll results queued for a slow disk. Further ones are dropped, because later polls supersede them.
 const WAITING: usize = 64;
 
 enum Entry {
@@ -29,7 +30,7 @@ enum Entry {
     Pace(Duration),
 }
 
-/// A recording under way.
+/// A recording in progress.
 pub(super) struct Tape {
     path: PathBuf,
     begun: Instant,
@@ -38,7 +39,7 @@ pub(super) struct Tape {
 }
 
 impl Tape {
-    /// Begins a file. One that is there is left alone: it may be the only record of another night.
+    /// Creates the file. Never overwrites an existing one, which may be the only record of an earlier incident.
     pub(super) fn begin(path: &Path, interval: Duration) -> Result<Tape, TopError> {
         let failed = |source| TopError::Unrecorded { path: path.to_owned(), source };
         let file = File::create_new(path).map_err(failed)?;
@@ -48,7 +49,7 @@ impl Tape {
         Ok(Tape { path: path.to_owned(), begun: Instant::now(), entries, thread })
     }
 
-    /// Keeps what happened, where it belongs into a recording.
+    /// Records an event if it belongs in a recording.
     pub(super) fn hear(&self, event: &Event) {
         let entry = match event {
             Event::Looked(looked) => Entry::Looked(looked.clone()),
@@ -58,17 +59,17 @@ impl Tape {
         let _ = self.entries.try_send(entry);
     }
 
-    /// Looks are further apart from now on, or closer.
+    /// Records a change of the poll interval.
     pub(super) fn pace(&self, interval: Duration) {
         let _ = self.entries.try_send(Entry::Pace(interval));
     }
 
-    /// Whether nothing is written any more.
+    /// Returns whether the writer thread has stopped.
     pub(super) fn has_failed(&self) -> bool {
         self.thread.is_finished()
     }
 
-    /// Ends it, and says what came of it.
+    /// Finishes the recording and returns a summary.
     pub(super) fn end(self) -> Result<String, TopError> {
         let Tape { path, begun, entries, thread } = self;
         drop(entries);
@@ -77,7 +78,7 @@ impl Tape {
         let time = format::duration_ms(u64::try_from(begun.elapsed().as_millis()).unwrap_or(u64::MAX));
         let (size, path) = (format::bytes(bytes), path.display());
         let replay = logbus_model::SuggestedCommand::new("top").option("--replay", &path);
-        Ok(format!("recorded {time} in {path} ({size}); `{replay}` shows it"))
+        Ok(format!("recorded {time} to {path} ({size}); replay it with `{replay}`"))
     }
 }
 
@@ -102,10 +103,10 @@ fn write(mut file: File, mut recorder: Recorder, inbox: &Receiver<Entry>) -> io:
     Ok(written)
 }
 
-/// Records without a screen until the process is told to stop.
+/// Records without a terminal until the process receives a stop signal.
 pub(super) async fn unseen(source: &Arc<impl Source>, tape: Tape, interval: Duration) -> Result<(), TopError> {
     let path = tape.path.display();
-    let _ = writeln!(io::stderr(), "recording into {path} without a screen; Ctrl-C or SIGTERM ends it");
+    let _ = writeln!(io::stderr(), "recording to {path} without a terminal; stop with Ctrl-C or SIGTERM");
     let (events, mut inbox) = mpsc::unbounded_channel();
     let (_pace, paced) = watch::channel(interval);
     let tell = move |looked| events.send(Event::Looked(Box::new(looked))).is_ok();

@@ -1,4 +1,4 @@
-//! A recording in front: which of its moments is shown. Pure; `play` brings the picture of the moment that is asked for.
+//! Replay controls, which choose the time to show. This module is pure: `play` loads the cluster state for that time.
 
 use super::dialog::Dialog;
 use super::keys::Action;
@@ -11,25 +11,26 @@ use logbus_watch::{Picture, format};
 const FASTEST: u32 = 256;
 const MINUTE: i64 = 60_000;
 const DAY: i64 = 86_400_000;
-/// Who goes back to an event while time runs means the one before that which has just been.
+/// During playback, "previous event" skips events of the last this many milliseconds. Otherwise it would return to the
+/// same event each time.
 const JUST: i64 = 2_000;
 
-/// What is known of the recording that is shown.
+/// The state of a replay.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Replay {
-    /// Its first moment, in milliseconds since the epoch.
+    /// Start of the recording, in milliseconds since the epoch.
     pub from: i64,
-    /// Its last one.
+    /// End of the recording.
     pub until: i64,
-    /// When something happened.
+    /// The times of the events.
     pub events: Vec<i64>,
-    /// How many times as fast as it was time goes by.
+    /// The playback speed, as a multiple of real time.
     pub speed: u32,
-    /// What is missing in it, a sentence each.
+    /// One message for each damaged part of the recording.
     pub damage: Vec<String>,
 }
 
-/// Does what a key means in a recording; whether it means something else there than on a live cluster.
+/// Handles an action during a replay. Returns false if the action works as it does on a live cluster.
 pub(super) fn act(model: &mut Model, action: Action) -> bool {
     let (now, interval) = (model.picture.now, model.picture.interval.as_millis() as i64);
     let is_running = !model.ui.frozen;
@@ -50,7 +51,7 @@ pub(super) fn act(model: &mut Model, action: Action) -> bool {
             return true;
         }
         Action::Slower | Action::Faster => {
-            // What is less often on a live cluster is slower here, and the other way round.
+            // `+` lengthens the poll interval on a live cluster, and raises the playback speed here.
             let speed = if action == Action::Slower { replay.speed * 2 } else { replay.speed / 2 };
             replay.speed = speed.clamp(1, FASTEST);
             return true;
@@ -63,18 +64,18 @@ pub(super) fn act(model: &mut Model, action: Action) -> bool {
     };
     match to {
         Some(to) => model.effects.push(Effect::Seek(to)),
-        None => say(model, "nothing happened beyond this moment".to_owned(), false),
+        None => say(model, "no more events in this direction".to_owned(), false),
     }
     true
 }
 
-/// Says that there is no cluster behind what is shown.
+/// Reports that an action needs a live cluster.
 pub(super) fn refuse(model: &mut Model) {
-    let text = "this is a recording: acts and messages need the cluster (`logbus top`)";
+    let text = "this is a recording: actions and messages need a live cluster (`logbus top`)";
     say(model, text.to_owned(), true);
 }
 
-/// Takes the picture of another moment.
+/// Installs the cluster state after a seek.
 pub(super) fn shown(model: &mut Model, picture: Picture, read: Result<(), String>) {
     model.picture = picture;
     keep_cursor(model);
@@ -85,7 +86,7 @@ pub(super) fn shown(model: &mut Model, picture: Picture, read: Result<(), String
     }
 }
 
-/// Goes to the moment that was typed.
+/// Seeks to the time that the user typed.
 pub(super) fn go(model: &mut Model, text: &str) {
     let Some(replay) = &model.replay else { return };
     match moment(text, model.picture.now, replay) {
@@ -98,10 +99,10 @@ fn say(model: &mut Model, text: String, is_bad: bool) {
     model.notice = Some(Notice { at: model.picture.now, text, is_bad });
 }
 
-/// The moment of a recording that a text means: `-10m` is before its end, `+10m` after its beginning.
+/// Parses a time within a recording. `-10m` is relative to its end, and `+10m` to its start.
 ///
 /// # Errors
-/// What a time looks like.
+/// Returns a message if the text is not a time, or if the time is outside the recording.
 pub fn moment_of(recording: &Recording, text: &str) -> Result<i64, String> {
     let (from, until) = recording.span();
     let replay = Replay { from, until, events: Vec::new(), speed: 1, damage: Vec::new() };
@@ -110,11 +111,11 @@ pub fn moment_of(recording: &Recording, text: &str) -> Result<i64, String> {
     let is_there = (from..=until).contains(&at);
     is_there
         .then_some(at)
-        .ok_or_else(|| format!("the recording goes from {first} to {last}, and `{text}` is {}", format::time(at)))
+        .ok_or_else(|| format!("the recording covers {first} to {last}, but `{text}` is {}", format::time(at)))
 }
 
-/// `02:14` and `02:14:07` are of the day that is shown, or of the one beside it that the recording has; all else is as
-/// everywhere, from what is shown on.
+/// Parses a time relative to `now`. `02:14` and `02:14:07` refer to the day shown, or to the adjacent day if the
+/// recording covers that. Other formats are the same as in other commands.
 fn moment(text: &str, now: i64, replay: &Replay) -> Result<i64, String> {
     let text = text.trim();
     if let Some(on) = text.strip_prefix('+') {
@@ -148,7 +149,7 @@ mod tests {
         keys.chars().fold(model, |m, c| update(m, Event::Key(if c == '\n' { Key::Enter } else { Key::Char(c) })))
     }
 
-    /// Where keys lead to, counted from the beginning.
+    /// Returns the seek target of `keys`, relative to the start of the recording.
     fn leads(keys: &str, at: i64) -> Option<i64> {
         match press(shown(at), keys).effects[..] {
             [Effect::Seek(to)] => Some(to - START),
@@ -157,7 +158,7 @@ mod tests {
     }
 
     #[test]
-    fn keys_go_by_a_look_by_a_minute_by_an_event_and_to_a_time() {
+    fn keys_seek_by_poll_minute_event_and_time() {
         assert_eq!((leads(",", 5_000), leads(".", 5_000)), (Some(4_000), Some(6_000)));
         assert_eq!((leads("[", 90_000), leads("]", 5_000)), (Some(30_000), Some(65_000)));
         assert_eq!((leads("n", 10_000), leads("n", 20_000)), (Some(20_000), None));
@@ -167,14 +168,14 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_time_leads_nowhere_and_is_said() {
+    fn invalid_time_is_reported_and_does_not_seek() {
         let model = press(shown(0), "tsoon\n");
         assert!(model.effects.is_empty());
         assert!(model.notice.is_some_and(|notice| notice.text.starts_with("`soon` is not a time")));
     }
 
     #[test]
-    fn a_look_back_stops_time_and_plus_and_minus_change_its_speed() {
+    fn stepping_pauses_and_plus_and_minus_change_the_speed() {
         assert!(press(shown(5_000), ",").ui.frozen);
         let speed = |keys| press(shown(0), keys).replay.map(|replay| replay.speed);
         assert_eq!(
@@ -184,7 +185,7 @@ mod tests {
     }
 
     #[test]
-    fn nothing_is_asked_of_a_cluster_and_nothing_done_to_it() {
+    fn rejects_actions_that_need_a_live_cluster() {
         for keys in ["a", "2a", "5a", "m", "2m", "3m", "4a", "6a"] {
             let model = press(shown(0), keys);
             assert!(model.effects.is_empty() && model.dialog.is_none(), "{keys}");

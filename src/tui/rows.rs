@@ -1,5 +1,5 @@
-//! The rows of each screen: those of the picture, filtered and in order. Pure; drawn by `view`, walked by `update`.
-//! `orders` says by what they are sorted.
+//! The filtered and sorted rows of each screen. This module is pure. `view` draws the rows, `update` moves the cursor
+//! over them, and `sort_keys` defines their order.
 
 use logbus_model::SortRows as _;
 use logbus_watch::details::{Answer, ReadRecord, Setting};
@@ -13,7 +13,7 @@ use super::orders::{
     SETTING_SORTS, SortKey, TOPIC_SORTS, TRANSACTION_SORTS,
 };
 
-/// The keys of the rows of the current screen, in order: what the cursor walks.
+/// Returns the keys of the rows of the current screen, in display order.
 pub(super) fn keys(model: &Model) -> Vec<String> {
     fn of<R: Row>(rows: Vec<R>) -> Vec<String> {
         rows.iter().map(Row::key).collect()
@@ -37,12 +37,12 @@ pub(super) fn keys(model: &Model) -> Vec<String> {
     }
 }
 
-/// The key of a row.
+/// Returns the key of a row.
 pub(super) fn key_of(row: &impl Row) -> String {
     row.key()
 }
 
-/// The rows that every frame needs, for its sums at least: made once for each.
+/// The rows that every frame needs, at least for its totals. They are built once per frame.
 pub(super) struct Shown {
     pub(super) topics: Vec<TopicRow>,
     pub(super) groups: Vec<GroupRow>,
@@ -53,23 +53,23 @@ impl Shown {
         Shown { topics: rows::topics(&model.picture), groups: rows::groups(&model.picture) }
     }
 
-    /// Topics, filtered and in order.
+    /// Returns the topics, filtered and sorted.
     pub(super) fn topics(self, model: &Model) -> Vec<TopicRow> {
         arrange(model, Screen::Topics, self.topics, TOPIC_SORTS)
     }
 
-    /// Groups, filtered and in order.
+    /// Returns the groups, filtered and sorted.
     pub(super) fn groups(self, model: &Model) -> Vec<GroupRow> {
         arrange(model, Screen::Groups, self.groups, GROUP_SORTS)
     }
 }
 
-/// Topics, filtered and in order.
+/// Returns the topics, filtered and sorted.
 pub(super) fn topics(model: &Model) -> Vec<TopicRow> {
     arrange(model, Screen::Topics, rows::topics(&model.picture), TOPIC_SORTS)
 }
 
-/// Partitions, filtered and in order.
+/// Returns the partitions, filtered and sorted.
 pub(super) fn partitions(model: &Model) -> Vec<PartitionRow> {
     let mut rows = rows::partitions(&model.picture);
     if let Some(Open::Topic(topic)) = &model.ui.open {
@@ -78,7 +78,7 @@ pub(super) fn partitions(model: &Model) -> Vec<PartitionRow> {
     arrange(model, Screen::Partitions, rows, PARTITION_SORTS)
 }
 
-/// What is set on the open broker, filtered and in order.
+/// Returns the configs of the open broker, filtered and sorted.
 pub(super) fn settings(model: &Model) -> Vec<Setting> {
     let rows = match model.details.as_ref().and_then(|details| details.answer.as_ref()) {
         Some(Ok(Answer::Broker(_, Ok(settings)))) => settings.clone(),
@@ -87,7 +87,7 @@ pub(super) fn settings(model: &Model) -> Vec<Setting> {
     arrange(model, model.ui.screen, rows, SETTING_SORTS)
 }
 
-/// The records that were read, filtered and in order.
+/// Returns the fetched records, filtered and sorted.
 pub(super) fn records(model: &Model) -> Vec<ReadRecord> {
     let rows = match model.details.as_ref().and_then(|details| details.answer.as_ref()) {
         Some(Ok(Answer::Records(records))) => records.clone(),
@@ -96,45 +96,45 @@ pub(super) fn records(model: &Model) -> Vec<ReadRecord> {
     arrange(model, model.ui.screen, rows, RECORD_SORTS)
 }
 
-/// Groups, filtered and in order.
+/// Returns the groups, filtered and sorted.
 pub(super) fn groups(model: &Model) -> Vec<GroupRow> {
     arrange(model, Screen::Groups, rows::groups(&model.picture), GROUP_SORTS)
 }
 
-/// The partitions of the open group, filtered and in order.
+/// Returns the partitions of the open group, filtered and sorted.
 pub(super) fn offsets(model: &Model) -> Vec<OffsetRow> {
     let rows = model.ui.group().map(|group| rows::offsets(&model.picture, group)).unwrap_or_default();
     arrange(model, Screen::Groups, rows, OFFSET_SORTS)
 }
 
-/// Brokers, filtered and in order.
+/// Returns the brokers, filtered and sorted.
 pub(super) fn brokers(model: &Model) -> Vec<BrokerRow> {
     arrange(model, Screen::Brokers, rows::brokers(&model.picture), BROKER_SORTS)
 }
 
-/// Moves, filtered and in order.
+/// Returns the reassignments, filtered and sorted.
 pub(super) fn moves(model: &Model) -> Vec<MoveRow> {
     arrange(model, Screen::Moves, on_demand::moves(&model.picture), MOVE_SORTS)
 }
 
-/// Replicas of the metadata log, filtered and in order.
+/// Returns the replicas of the metadata log, filtered and sorted.
 pub(super) fn quorum(model: &Model) -> Vec<QuorumRow> {
     arrange(model, Screen::Quorum, on_demand::quorum(&model.picture), QUORUM_SORTS)
 }
 
-/// Events, filtered and in order.
+/// Returns the events, filtered and sorted.
 pub(super) fn incidents(model: &Model) -> Vec<IncidentRow> {
     arrange(model, Screen::Events, on_demand::incidents(&model.picture), EVENT_SORTS)
 }
 
-/// Open transactions, filtered and in order.
+/// Returns the open transactions, filtered and sorted.
 pub(super) fn transactions(model: &Model) -> Vec<TransactionRow> {
     arrange(model, Screen::Transactions, on_demand::transactions(&model.picture), TRANSACTION_SORTS)
 }
 
 fn arrange<R: Row>(model: &Model, screen: Screen, mut rows: Vec<R>, keys: &[SortKey<R>]) -> Vec<R> {
     let ui = &model.ui;
-    // The overview lists what is wrong: the filter belongs to the tab in front.
+    // The filter applies only to the active tab, which includes the tables of the overview.
     if ui.screen == screen || ui.screen == Screen::Overview {
         let is_named = |row: &R| ui.filter.is_empty() || matches(&row.text(), &ui.filter);
         rows.retain(|row| is_named(row) && (!ui.faults_only || row.health() != Health::Ok));
@@ -142,7 +142,7 @@ fn arrange<R: Row>(model: &Model, screen: Screen, mut rows: Vec<R>, keys: &[Sort
     let front = if ui.screen == Screen::Overview { Screen::Overview } else { screen };
     let sort = ui.sort[front.index()];
     let key = &keys[sort.column % keys.len()];
-    // Samples are in order of name, and the sort is stable: equal rows do not dance.
+    // Samples are sorted by name and the sort is stable, so equal rows keep their order between frames.
     rows.sort_rows_by(|a, b| {
         let order = (key.compare)(a, b);
         if key.descending != sort.reversed { order.reverse() } else { order }
@@ -150,7 +150,7 @@ fn arrange<R: Row>(model: &Model, screen: Screen, mut rows: Vec<R>, keys: &[Sort
     rows
 }
 
-/// Whether a name passes the filter: contains it, without regard to case; `!` in front inverts.
+/// Returns whether a name contains the filter text, ignoring case. A leading `!` inverts the result.
 pub(super) fn matches(name: &str, filter: &str) -> bool {
     let (wanted, text) = filter.strip_prefix('!').map_or((true, filter), |rest| (false, rest));
     text.is_empty() || name.to_lowercase().contains(&text.to_lowercase()) == wanted
@@ -161,7 +161,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_filter_ignores_case_and_can_be_turned_round() {
+    fn filter_ignores_case_and_can_be_inverted() {
         assert!(matches("Orders-eu", "orders"));
         assert!(!matches("Orders-eu", "!orders"));
         assert!(matches("clicks", "!orders"));

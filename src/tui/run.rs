@@ -1,6 +1,6 @@
-//! The part that touches the cluster: a task for each part that is looked at, one for each question and act, the clock.
+//! The event loop. It owns the clock, one polling task per part, and one task per details request or operation.
 //!
-//! `terminal`, `once` and `record` are its parts: it starts them, and they use its types.
+//! It starts `terminal`, `once` and `record`, which use its types.
 
 use std::io::{self, Write as _};
 use std::path::PathBuf;
@@ -24,25 +24,26 @@ use logbus_watch::findings::Lack;
 use logbus_watch::looks::{Source, look_forever, look_while_wanted, now_ms};
 use logbus_watch::parts::{Looked, Part};
 
-/// What brokers tell is drawn so often at most; what a person does, at once.
+/// Minimum time between redraws for poll results. User input redraws immediately.
 const DRAWN_EVERY: Duration = Duration::from_millis(500);
 
-/// How `top` shall run.
+/// Options of `top`.
 #[derive(Clone, Debug)]
 pub struct Options {
-    /// The addresses asked, for the line before the first answer.
+    /// The bootstrap servers, shown until the first response arrives.
     pub bootstrap: String,
-    /// Time between two looks.
+    /// The poll interval.
     pub interval: Duration,
-    /// The tab to begin with.
+    /// The initial tab.
     pub screen: Screen,
-    /// Print one frame as text and leave; it takes two looks, an interval apart, so that rates have a value.
+    /// Whether to print one frame as text and exit. This polls twice, one interval apart, so that rates can be
+    /// computed.
     pub once: bool,
-    /// Width and height of that frame; the terminal's where there is one, else 80×24.
+    /// Width and height of that frame. Defaults to the terminal size, or 80×24 without a terminal.
     pub size: Option<(u16, u16)>,
-    /// Whether colour is wanted; see [`colour_from_env`].
+    /// Whether to use colour. See [`colour_from_env`].
     pub colour: bool,
-    /// Where to keep what is seen; without a terminal that is all that is done.
+    /// The file to record to. Without a terminal, `top` only records.
     pub record: Option<PathBuf>,
 }
 
@@ -60,38 +61,38 @@ impl Default for Options {
     }
 }
 
-/// Whether the environment allows colour: `NO_COLOR` set to anything but nothing forbids it, and so does `TERM=dumb`.
+/// Returns whether the environment allows colour. A non-empty `NO_COLOR` or `TERM=dumb` disables it.
 pub fn colour_from_env() -> bool {
     let set = |name| std::env::var_os(name).is_some_and(|value| !value.is_empty());
     !set("NO_COLOR") && std::env::var_os("TERM").is_none_or(|term| term != "dumb")
 }
 
-/// Why `top` could not run.
+/// An error that prevents `top` from running.
 #[derive(Debug, thiserror::Error)]
 pub enum TopError {
     /// The output is a pipe or a file.
-    #[error("top needs a terminal, and the output is not one; `--once` prints one frame into a pipe")]
+    #[error("top needs a terminal: use `--once` to print one frame to a pipe or file")]
     NotATerminal,
-    /// The terminal refused.
+    /// A terminal operation failed.
     #[error("cannot use the terminal: {0}")]
     Terminal(#[from] io::Error),
-    /// Nobody answers for the one frame that was asked for.
+    /// No broker responded to a single-frame run.
     #[error("{0}")]
     Unanswered(String),
     /// The recording cannot be written.
-    #[error("cannot record into {}: {source}", path.display())]
+    #[error("cannot record to {}: {source}", path.display())]
     Unrecorded {
         /// The file.
         path: PathBuf,
-        /// What the system says.
+        /// The I/O error.
         source: io::Error,
     },
 }
 
-/// Runs until the person leaves, or, with `once`, until the frame is printed; then it gives what the frame lacks.
+/// Runs until the user quits. With `once`, prints one frame and returns the data that is missing from it.
 ///
 /// # Errors
-/// [`TopError`]; a cluster that stops answering is no error but a line on the screen, and looking goes on.
+/// See [`TopError`]. A cluster that stops responding is not an error: the screen reports it and polling continues.
 pub async fn run(source: impl Source, operator: impl Operator, options: Options) -> Result<Vec<Lack>, TopError> {
     let model = at_first(&options);
     let source = Arc::new(source);
@@ -115,7 +116,7 @@ pub async fn run(source: impl Source, operator: impl Operator, options: Options)
     left.map(|()| Vec::new())
 }
 
-/// What one frame would be drawn from, and what is missing in it: for who shows it in another form.
+/// Returns the cluster state for one frame and the data missing from it, for callers that print another format.
 pub async fn look(source: impl Source, options: Options) -> Result<(Picture, Vec<Lack>), TopError> {
     let (model, lacks) = once::look(&Arc::new(source), at_first(&options), &options).await?;
     Ok((model.picture, lacks))
@@ -130,8 +131,8 @@ pub(super) fn at_first(options: &Options) -> Model {
     }
 }
 
-/// Looks at every part in its own rhythm until the set is dropped; at those that belong to one tab only while it is
-/// `in_front`, or always without that.
+/// Polls each part at its own interval until the returned set is dropped. If `active_part` is given, a part that
+/// belongs to one tab is polled only while that tab is active.
 pub(super) fn look_on(
     source: &Arc<impl Source>,
     paced: &watch::Receiver<Duration>,
@@ -164,9 +165,9 @@ async fn live(
     let (front, in_front) = watch::channel(model.ui.screen.needs());
     let looked = events.clone();
     let tell = move |told| looked.send(Some(Event::Looked(Box::new(told)))).is_ok();
-    // A recording has every tab. Dropped on every way out, which ends them.
+    // A recording covers every tab. Dropping the set stops the pollers on every exit path.
     let _lookers = look_on(source, &paced, Some(in_front).filter(|_| tape.is_none()), tell);
-    // What is shown grows old whether anybody answers or not.
+    // Data must go stale on screen even when no responses arrive.
     let mut clock = tokio::time::interval(Duration::from_secs(1));
     clock.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
     let keys = events.clone();
@@ -187,7 +188,7 @@ async fn live(
             (next, is_urgent, is_stale) = (Instant::now() + DRAWN_EVERY, false, false);
         }
         tokio::select! {
-            // Keys first: a person notices a late key, not a late sample.
+            // Keys first: the user notices a late key, but not a late sample.
             biased;
             () = &mut stop => break,
             first = inbox.recv() => {
@@ -202,7 +203,7 @@ async fn live(
             }
             () = sleep_until(next), if is_stale => {}
         }
-        // Draw once for all that is waiting, not once each.
+        // Drain the queue, to draw once for all pending events.
         while let Ok(more) = inbox.try_recv() {
             is_urgent |= !matches!(more, Some(Event::Looked(_)));
             model = hear(model, more);
@@ -224,12 +225,12 @@ async fn live(
     Ok(())
 }
 
-/// What was begun for the person: each in a task of its own, so that the screen never waits.
+/// Work that the user started. Each item runs in its own task, so that the screen never blocks.
 struct Tasks<O> {
     operator: Arc<O>,
-    /// Dropped half-way without harm.
+    /// Read-only requests, which are safe to cancel.
     questions: JoinSet<()>,
-    /// Each says in the end what came of it.
+    /// Running operations. Each returns its outcome if the event loop could no longer receive it.
     deeds: JoinSet<String>,
 }
 
@@ -239,7 +240,7 @@ impl<O: Operator> Tasks<O> {
     }
 
     fn begin(&mut self, effect: Effect, source: &Arc<impl Source>, events: mpsc::UnboundedSender<Option<Event>>) {
-        // Those that are over have told it.
+        // Reap finished tasks, which have already reported their results.
         while self.questions.try_join_next().is_some() {}
         while self.deeds.try_join_next().is_some() {}
         let operator = Arc::clone(&self.operator);
@@ -251,7 +252,7 @@ impl<O: Operator> Tasks<O> {
                     let _ = events.send(Some(Event::Told(question, answer)));
                 });
             }
-            // They are for recordings.
+            // These apply only to recordings.
             Effect::Seek(_) | Effect::Go(_) => {}
             Effect::Foresee(act) => drop(self.questions.spawn(async move {
                 let told = operator.foresee(act.clone()).await;
@@ -268,12 +269,12 @@ impl<O: Operator> Tasks<O> {
         }
     }
 
-    /// Brings to its end what was begun when the person left, and says what came of it on the terminal that was given
-    /// back.
+    /// Waits for the operations that were running when the user quit, and prints their outcomes to the restored
+    /// terminal.
     async fn see_through(mut self) {
         while self.deeds.try_join_next().is_some() {}
         if !self.deeds.is_empty() {
-            let _ = writeln!(io::stderr(), "finishing what was begun; Ctrl-C leaves it");
+            let _ = writeln!(io::stderr(), "waiting for running actions to finish; press Ctrl-C to stop waiting");
         }
         let mut stop = std::pin::pin!(told_to_stop());
         while let Some(done) = tokio::select! {
@@ -290,7 +291,7 @@ impl<O: Operator> Tasks<O> {
 pub(super) fn apply(model: Model, event: Option<Event>) -> Model {
     match event {
         Some(event) => update(model, event),
-        // The terminal was resized: the next turn draws it anew.
+        // The terminal was resized. The next iteration redraws it.
         None => model,
     }
 }

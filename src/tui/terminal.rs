@@ -1,4 +1,4 @@
-//! The terminal: taken and given back, and its keys.
+//! Terminal setup, restoration and key input.
 
 use std::io::{self, IsTerminal as _};
 use std::time::Duration;
@@ -10,17 +10,17 @@ use tokio::sync::mpsc;
 use super::run::TopError;
 use super::update::{Event, Key};
 
-/// Whether somebody can see a screen and press keys.
+/// Returns whether both stdin and stdout are terminals.
 pub(super) fn is_there() -> bool {
     io::stdout().is_terminal() && io::stdin().is_terminal()
 }
 
-/// A terminal in raw mode on the alternate screen; dropping it gives it back, on every way out. A panic restores it
-/// before its message is printed: `ratatui::try_init` has seen to that.
+/// A terminal in raw mode on the alternate screen. Dropping it restores the terminal. On a panic, the hook of
+/// `ratatui::try_init` restores it before the message is printed.
 pub(super) struct Screened(pub(super) DefaultTerminal);
 
 impl Screened {
-    /// Takes the terminal, where there is one.
+    /// Takes over the terminal, or fails if there is none.
     pub(super) fn take() -> Result<Screened, TopError> {
         if !is_there() {
             return Err(TopError::NotATerminal);
@@ -35,7 +35,7 @@ impl Drop for Screened {
     }
 }
 
-/// Reads the keyboard until nobody listens. A thread of its own: terminal reads block.
+/// Reads keys until the receiver is dropped. Runs on its own thread because terminal reads block.
 pub(super) fn read_keys(events: &mpsc::UnboundedSender<Option<Event>>) {
     while !events.is_closed() {
         let input = match event::poll(Duration::from_millis(200)) {
@@ -50,7 +50,7 @@ pub(super) fn read_keys(events: &mpsc::UnboundedSender<Option<Event>>) {
             },
             Ok(Input::Resize(..)) => events.send(None),
             Ok(_) => Ok(()),
-            // The terminal is gone; there is nobody left to draw for.
+            // The terminal is gone, so quit.
             Err(_) => {
                 let _ = events.send(Some(Event::Key(Key::Interrupt)));
                 return;
@@ -84,7 +84,7 @@ fn translate(code: KeyCode, modifiers: KeyModifiers) -> Option<Key> {
     })
 }
 
-/// Resolves when the process is asked to end, so that the terminal is given back first.
+/// Resolves when the process receives a stop signal, so that the terminal can be restored before exit.
 pub(super) async fn told_to_stop() {
     use tokio::signal::unix::{SignalKind, signal};
     let wait = |kind: SignalKind| async move {

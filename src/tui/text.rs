@@ -1,13 +1,13 @@
-//! Text in cells: how wide it is, how it is cut, and how it goes on in the next line.
+//! Measures, truncates and wraps text in terminal cells.
 
 use ratatui::text::Span;
 
 use logbus_model::visible_line;
 
-/// So much further in are the lines that a text goes on in.
+/// Indentation of continuation lines.
 const INDENT: usize = 3;
 
-/// Cells that a text takes.
+/// Returns the width of a text in cells.
 pub(super) fn width(text: &str) -> usize {
     Span::raw(text).width()
 }
@@ -16,7 +16,7 @@ fn width_of(c: char) -> usize {
     width(c.encode_utf8(&mut [0; 4]))
 }
 
-/// As much of the characters as fits into `room` cells, and what that takes.
+/// Returns the leading characters that fit in `max_width` cells.
 fn fitting(chars: impl Iterator<Item = char>, room: usize) -> String {
     let mut used = 0;
     let fits = |c: &char| {
@@ -26,7 +26,7 @@ fn fitting(chars: impl Iterator<Item = char>, room: usize) -> String {
     chars.take_while(fits).collect()
 }
 
-/// The text in at most `room` cells, with `…` where its end was cut.
+/// Truncates a text to `max_width` cells, ending it with `…`.
 pub(super) fn shorten(text: &str, room: usize) -> String {
     let text = &*visible_line(text);
     match room {
@@ -36,7 +36,7 @@ pub(super) fn shorten(text: &str, room: usize) -> String {
     }
 }
 
-/// A name in at most `room` cells, with `…` where its middle was cut: names that begin alike end differently.
+/// Shortens a name to `max_width` cells by replacing its middle with `…`, because similar names differ at the end.
 pub(super) fn shorten_name(name: &str, room: usize) -> String {
     let name = &*visible_line(name);
     match room {
@@ -50,11 +50,11 @@ pub(super) fn shorten_name(name: &str, room: usize) -> String {
     }
 }
 
-/// The whole text in pieces of at most `room` cells.
+/// Splits a text into pieces of at most `max_width` cells.
 pub(super) fn broken(mut text: &str, room: usize) -> Vec<&str> {
     let mut parts = Vec::new();
     while !text.is_empty() {
-        // At least a character a line, however narrow it is.
+        // Take at least one character per line, however narrow the line is.
         let least = text.chars().next().map_or(1, char::len_utf8);
         let (part, more) = text.split_at(fitting(text.chars(), room).len().max(least));
         parts.push(part);
@@ -63,7 +63,7 @@ pub(super) fn broken(mut text: &str, room: usize) -> Vec<&str> {
     parts
 }
 
-/// Fills lines with whole pieces, and breaks a piece only where it is wider than a line, a word only where it is.
+/// Fills lines with whole pieces. A piece or a word is split only if it is wider than a line.
 pub(super) fn wrapped(pieces: &[String], room: usize) -> Vec<String> {
     let mut lines = vec![String::new()];
     for piece in pieces {
@@ -90,7 +90,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn texts_are_cut_by_cells_not_by_bytes() {
+    fn truncates_by_cells_not_bytes() {
         assert_eq!(shorten("straße", 4), "str…");
         assert_eq!(shorten("漢字漢字", 5), "漢字…");
         assert_eq!(shorten("abc", 0), "");
@@ -104,7 +104,7 @@ mod tests {
     }
 
     #[test]
-    fn a_cause_goes_on_in_the_next_line_piece_by_piece() {
+    fn wraps_between_pieces() {
         let pieces = ["broker 3 is out:", "71 replicas out,", "2 groups stand", "  next: logbus brokers describe 3"];
         let pieces = pieces.map(str::to_owned);
         assert_eq!(
@@ -116,7 +116,7 @@ mod tests {
     }
 
     #[test]
-    fn a_word_that_is_wider_than_a_line_is_broken_and_nothing_of_it_is_lost() {
+    fn splits_a_word_wider_than_the_line_without_losing_text() {
         let word = "x".repeat(50);
         let lines = wrapped(&[format!("delete {word}")], 20);
         assert!(lines.iter().all(|line| width(line) <= 20), "{lines:?}");

@@ -1,4 +1,5 @@
-//! The only writer of the model. Pure: no clock, no terminal, no network; what happened comes in as an [`Event`].
+//! The only writer of the model. It is pure: it uses no clock, terminal or network, and all input arrives as an
+//! [`Event`].
 
 use std::time::Duration;
 
@@ -11,43 +12,43 @@ use logbus_watch::Picture;
 use logbus_watch::details::{Answer, Question};
 use logbus_watch::parts::Looked;
 
-/// Something that happened.
+/// An input to [`update`].
 #[derive(Clone, Debug)]
 pub enum Event {
     /// A key was pressed.
     Key(Key),
-    /// A part was asked for, and this came of it.
+    /// A poll of one part completed.
     Looked(Box<Looked>),
-    /// The time, in milliseconds since the epoch: what nobody answers grows old all the same.
+    /// The current time, in milliseconds since the epoch. It ages the data even when no responses arrive.
     Tick(i64),
-    /// A question about one thing was answered, or why not.
+    /// A details request completed or failed.
     Told(Question, Result<Answer, String>),
-    /// What an act would do was looked up, or why it will not be done.
+    /// The preview of an operation completed or failed.
     Foreseen(Act, Told<Foreseen>),
-    /// An act was carried out or refused, at this time.
+    /// An operation completed or failed at the given time.
     Done(Act, i64, Told<Vec<String>>),
-    /// A recording is at another moment, or why it cannot be.
+    /// A seek in a recording completed or failed.
     Replayed(Box<Picture>, Result<(), String>),
     /// A frame was drawn with this many rows in its table.
     Drawn(usize),
 }
 
-/// What is to be asked or done outside of the model; the answer comes as an [`Event`].
+/// I/O that the model requests. The result arrives as an [`Event`].
 #[derive(Clone, Debug)]
 pub enum Effect {
-    /// Ask about one thing.
+    /// Sends a details request.
     Inquire(Question),
-    /// Look up what an act would do.
+    /// Previews an operation.
     Foresee(Act),
-    /// Do what was looked up, exactly so.
+    /// Executes an operation exactly as previewed.
     CarryOut(Box<Foreseen>),
-    /// Go to the moment that was typed: the model says which it is.
+    /// Seeks to a typed time, which the model resolves.
     Go(String),
-    /// Show a moment of the recording, in milliseconds since the epoch.
+    /// Seeks to a time in the recording, in milliseconds since the epoch.
     Seek(i64),
 }
 
-/// A key, free of any terminal crate.
+/// A key, independent of any terminal crate.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Key {
     /// A character.
@@ -84,7 +85,7 @@ pub enum Key {
 
 const FASTEST: Duration = Duration::from_millis(250);
 const SLOWEST: Duration = Duration::from_secs(60);
-/// The model after `event`.
+/// Applies `event` and returns the new model.
 #[must_use]
 pub fn update(mut model: Model, event: Event) -> Model {
     match event {
@@ -128,10 +129,10 @@ fn take(model: &mut Model, looked: Looked) {
     keep_cursor(model);
 }
 
-/// What is known has changed.
+/// Updates the cursor after the cluster state has changed.
 pub(super) fn keep_cursor(model: &mut Model) {
-    // The row of the cursor may have moved: keep its place in step with its name. A cursor that was never moved stays
-    // on the first row, whichever that is.
+    // The selected row may have moved, so look up its index by key. A cursor that was never moved stays on the first
+    // row.
     if model.ui.cursor[model.ui.screen.index()].key.is_some() {
         move_cursor(model, |index, _| index);
     }
@@ -149,7 +150,7 @@ fn edit_filter(model: &mut Model, key: Key) {
     }
 }
 
-/// Any key closes the help page; one that names a tab also goes there, and one that quits quits.
+/// Closes the help page on any key. Tab keys and quit keys also take effect.
 fn leave_help(model: &mut Model, key: Key) {
     model.ui.help = false;
     if let Some(wanted @ (Action::Show(_) | Action::Quit)) = action(key, model.replay.is_some()) {
@@ -195,7 +196,7 @@ fn act(model: &mut Model, action: Action) {
         Action::Slower => model.picture.interval = (model.picture.interval * 2).min(SLOWEST),
         Action::Faster => model.picture.interval = (model.picture.interval / 2).max(FASTEST),
         Action::ToggleHelp => ui.help = true,
-        // They are for recordings.
+        // These apply only to recordings.
         Action::Step(_) | Action::Minutes(_) | Action::NextEvent | Action::PreviousEvent | Action::ToMoment => {}
         Action::Quit => model.quit = true,
     }
@@ -204,7 +205,7 @@ fn act(model: &mut Model, action: Action) {
 fn show(model: &mut Model, screen: Screen) {
     let ui = &mut model.ui;
     if ui.screen != screen {
-        // A filter means names of one kind; it does not follow to the next.
+        // A filter matches one kind of name, so it does not carry over to another tab.
         ui.filter.clear();
         ui.screen = screen;
     }
@@ -213,7 +214,7 @@ fn show(model: &mut Model, screen: Screen) {
     open::ask(model);
 }
 
-/// Moves the cursor of the current tab: `to` gets its place and the height of a page.
+/// Moves the cursor of the current tab. `to` receives the current index and the page height.
 pub(super) fn move_cursor(model: &mut Model, to: impl FnOnce(usize, usize) -> usize) {
     let keys = rows::keys(model);
     let page = model.ui.page;
@@ -258,7 +259,7 @@ mod tests {
     }
 
     #[test]
-    fn number_keys_choose_the_tab_and_arrows_wrap_round() {
+    fn number_keys_select_a_tab_and_arrows_wrap_around() {
         assert_eq!(press(Model::default(), "4").ui.screen, Screen::Groups);
         let m = update(press(Model::default(), "9"), Event::Key(Key::Right));
         assert_eq!(m.ui.screen, Screen::Overview);
@@ -272,12 +273,12 @@ mod tests {
         let m = update(m, topics(&["a", "b", "c", "d"]));
         assert_eq!(selected(&m), Some("d"));
         let m = update(m, topics(&["a", "b"]));
-        assert_eq!(selected(&m), Some("b"), "its row is gone: the nearest takes its place");
-        assert_eq!(selected(&press(m, "jjjj")), Some("b"), "the last row is the end");
+        assert_eq!(selected(&m), Some("b"), "the nearest row replaces a deleted one");
+        assert_eq!(selected(&press(m, "jjjj")), Some("b"), "the cursor stops at the last row");
     }
 
     #[test]
-    fn typing_after_a_slash_filters_and_escape_drops_it() {
+    fn slash_filters_and_escape_clears_the_filter() {
         let m = press(after(vec![topics(&["orders", "clicks"])]), "2/ord");
         assert_eq!(rows::keys(&m), ["orders"]);
         let m = update(m, Event::Key(Key::Enter));
@@ -286,7 +287,7 @@ mod tests {
     }
 
     #[test]
-    fn q_types_a_q_in_the_filter_and_control_c_always_leaves() {
+    fn q_is_text_in_the_filter_and_ctrl_c_always_quits() {
         let m = press(Model::default(), "/q");
         assert!(!m.quit);
         assert!(update(m, Event::Key(Key::Interrupt)).quit);
@@ -305,7 +306,7 @@ mod tests {
     }
 
     #[test]
-    fn s_walks_the_columns_and_shift_s_turns_the_order() {
+    fn s_cycles_the_sort_column_and_shift_s_reverses() {
         let m = press(after(vec![topics(&["a", "b"])]), "2S");
         assert_eq!(rows::keys(&m), ["b", "a"]);
         let (columns, ..) = orders::sort_of(&m);
@@ -323,8 +324,8 @@ mod tests {
     }
 
     #[test]
-    fn a_look_in_vain_keeps_what_was_there_and_says_since_when() {
-        let m = after(vec![topics(&["a"]), looked(Part::Partitions, 2_000, Err("no broker answers".into()))]);
+    fn failed_poll_keeps_old_data_and_records_the_time() {
+        let m = after(vec![topics(&["a"]), looked(Part::Partitions, 2_000, Err("no broker responds".into()))]);
         assert_eq!(m.picture.snapshot.topics.len(), 1);
         assert_eq!(m.picture.seen.failing(Part::Partitions).map(|since| since.at), Some(2_000));
         assert!(!m.picture.seen.is_fresh(
@@ -341,7 +342,7 @@ mod tests {
     }
 
     #[test]
-    fn any_key_leaves_the_help_page() {
+    fn any_key_closes_the_help_page() {
         let m = press(Model::default(), "?");
         assert!(m.ui.help);
         assert!(!press(m.clone(), "x").ui.help);

@@ -1,5 +1,4 @@
-//! Model in, cells out: a file a screen, and what they share. Drawing reads the model, keeps nothing and returns
-//! nothing but the height of its table.
+//! Renders the model, with one module per screen. Drawing keeps no state and returns only the height of the table.
 
 mod broker;
 mod brokers;
@@ -35,8 +34,8 @@ use logbus_watch::rows::totals;
 
 pub use theme::Theme;
 
-/// Draws the whole screen and returns how many rows its main table has room for. Any size will do: what does not fit
-/// is left out, never drawn past the edge.
+/// Draws the whole screen and returns how many rows fit in its main table. Works at any size: content that does not fit
+/// is omitted.
 pub fn draw(model: &Model, theme: &Theme, area: Rect, buf: &mut Buffer) -> usize {
     let area = area.intersection(buf.area);
     let shown = Shown::of(model);
@@ -75,7 +74,7 @@ pub fn draw(model: &Model, theme: &Theme, area: Rect, buf: &mut Buffer) -> usize
     }
 }
 
-/// One frame as plain text, a line a row, without trailing blanks: for pipes, and for the tests.
+/// Renders one frame as plain text without trailing spaces, for pipes and tests.
 pub fn frame_as_text(model: &Model, width: u16, height: u16) -> String {
     let area = Rect::new(0, 0, width, height);
     let mut buf = Buffer::empty(area);

@@ -1,5 +1,5 @@
-//! What is asked for when a person opens one thing: a broker's directories, what is set on a broker or a topic, and the
-//! records of a topic, of which a bounded number is kept.
+//! Requests for detail views: a broker's log directories, the configs of a broker or topic, and a bounded number of
+//! records.
 
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
@@ -10,79 +10,79 @@ use logbus_model::SortRows as _;
 use logbus_ops::configs::{self, Resource, Source as Place};
 use logbus_ops::log_dirs::{self, LogDirDescription};
 
-/// So many records are read at once.
+/// Maximum number of records per read.
 const RECORDS: usize = 200;
-/// So many bytes are kept of a value.
+/// Maximum number of bytes kept of a value.
 const LONGEST_VALUE: usize = 64 << 10;
-/// So many are kept of a key or a header, and so many headers.
+/// Maximum number of bytes kept of a key or a header.
 const LONGEST_NAME: usize = 4 << 10;
 const HEADERS: usize = 100;
-/// For so long records are waited for.
+/// Timeout for reading records.
 const PATIENCE: Duration = Duration::from_secs(5);
 
-/// A question about one thing.
+/// A request for the data of a detail view.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Question {
-    /// A broker's log directories, and what is set on it.
+    /// A broker's log directories and configs.
     Broker(i32),
-    /// What is set on a topic.
+    /// A topic's configs.
     Topic(String),
-    /// The records at a place.
+    /// Records of a topic or partition.
     Records(Reading),
 }
 
-/// Where records are read.
+/// The position to read records from.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Reading {
     /// The topic.
     pub topic: String,
-    /// The partition; all of them without it.
+    /// The partition, or `None` for all partitions.
     pub partition: Option<i32>,
-    /// The first offset; the last records without it.
+    /// The first offset, or `None` for the latest records.
     pub from: Option<i64>,
 }
 
-/// Something that was found out, or why not.
+/// A value or an error message.
 pub type Told<T> = Result<T, String>;
 
-/// An answer to a [`Question`].
+/// The response to a [`DetailsRequest`].
 #[derive(Clone, Debug)]
 pub enum Answer {
-    /// Directories and settings, each as far as they are told.
+    /// A broker's log directories and configs, each of which can fail separately.
     Broker(Told<Vec<LogDirDescription>>, Told<Vec<Setting>>),
-    /// Settings.
+    /// A topic's configs.
     Topic(Vec<Setting>),
     /// Records.
     Records(Vec<ReadRecord>),
 }
 
-/// A setting that differs from its default.
+/// A config that differs from its default.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Setting {
-    /// Its name.
+    /// The name.
     pub name: String,
-    /// Its value; none for a secret.
+    /// The value, or `None` if it is sensitive.
     pub value: Option<String>,
-    /// Where it is set: `topic`, `broker`, `file`, …
+    /// The config source: `topic`, `broker`, `file`, …
     pub place: &'static str,
 }
 
-/// A record as far as it is kept.
+/// A record, possibly truncated.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ReadRecord {
     /// The partition.
     pub partition: i32,
     /// The offset.
     pub offset: i64,
-    /// Its timestamp, in milliseconds since the epoch.
+    /// The timestamp, in milliseconds since the epoch.
     pub time: i64,
     /// The key.
     pub key: Option<String>,
-    /// The value; none for a tombstone.
+    /// The value, or `None` for a tombstone.
     pub value: Option<String>,
-    /// Bytes of the value, also of those that are not kept.
+    /// Size of the value before truncation.
     pub value_bytes: usize,
-    /// Names and values.
+    /// The headers, as names and values.
     pub headers: Vec<(String, String)>,
 }
 
@@ -114,12 +114,12 @@ pub(super) async fn answer(cluster: &Cluster, question: Question) -> Told<Answer
             let ids = [id];
             let (mut dirs, settings) =
                 tokio::join!(log_dirs::describe(cluster, &ids), settings(cluster, Resource::broker(Some(id))));
-            let dirs = dirs.remove(&id).ok_or_else(|| "no answer".to_owned());
+            let dirs = dirs.remove(&id).ok_or_else(|| "no response".to_owned());
             Ok(Answer::Broker(dirs.and_then(|dirs| dirs.map_err(|e| e.to_string())), settings))
         }
         Question::Topic(topic) => settings(cluster, Resource::topic(&topic)).await.map(Answer::Topic),
         Question::Records(reading) => {
-            // A reader stays on its thread.
+            // The consumer must stay on one thread.
             let (cluster, runtime) = (cluster.clone(), tokio::runtime::Handle::current());
             let read = tokio::task::spawn_blocking(move || runtime.block_on(read(&cluster, &reading)));
             let read = read.await.map_err(|e| e.to_string())?;
@@ -130,7 +130,7 @@ pub(super) async fn answer(cluster: &Cluster, question: Question) -> Told<Answer
 
 async fn settings(cluster: &Cluster, resource: Resource) -> Told<Vec<Setting>> {
     let described = configs::describe(cluster, &[resource], false).await.map_err(|e| e.to_string())?;
-    let described = described.into_iter().next().ok_or_else(|| "no answer".to_owned())?;
+    let described = described.into_iter().next().ok_or_else(|| "no response".to_owned())?;
     let entries = described.result.map_err(|refusal| refusal.text().to_owned())?;
     let own = entries.into_iter().filter(|entry| !matches!(entry.source, Place::Default | Place::Unknown));
     let mut own: Vec<Setting> =
@@ -139,7 +139,7 @@ async fn settings(cluster: &Cluster, resource: Resource) -> Told<Vec<Setting>> {
     Ok(own)
 }
 
-/// Reads the last records of each partition, or those from an offset on.
+/// Reads the latest records of each partition, or the records from an offset.
 async fn read(cluster: &Cluster, reading: &Reading) -> Result<Vec<ReadRecord>, ClientError> {
     let partitions = cluster.topic(&reading.topic, true).await?.partitions;
     let chosen = partitions.iter().filter(|p| p.leader >= 0 && reading.partition.is_none_or(|only| only == p.index));

@@ -1,5 +1,5 @@
-//! The picture as one document for machines: the admin daemon serves it, and its page is drawn from it. Texts are those of
-//! `top`; times are RFC 3339.
+//! The cluster state as one JSON document, which the admin daemon serves and its web UI renders. Messages are the same
+//! as in `top`. Times are in RFC 3339 format.
 
 use serde::Serialize;
 use utoipa::ToSchema;
@@ -13,20 +13,20 @@ use super::samples::BrokerStatus;
 use logbus_model::SortRows as _;
 use logbus_ops::times::rfc3339;
 
-/// So many partitions with something wrong are listed; the counts tell of all.
+/// Maximum number of unhealthy partitions to list. The totals count all of them.
 const LISTED: usize = 200;
 
-/// How bad something is.
+/// A severity level.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, ToSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum Level {
-    /// Nothing is wrong.
+    /// Healthy.
     Ok,
-    /// Who could tell does not answer.
+    /// Status unknown, because a broker did not respond.
     NotKnown,
-    /// Worth a look.
+    /// Needs attention.
     Warn,
-    /// Somebody feels it.
+    /// Clients are affected.
     Fail,
 }
 
@@ -41,43 +41,43 @@ impl From<Health> for Level {
     }
 }
 
-/// What is known of a cluster now.
+/// The current state of a cluster.
 #[derive(Clone, Debug, Serialize, ToSchema)]
 pub struct Document {
     cluster_id: String,
-    /// When this was so.
+    /// The time of this state.
     at: String,
-    /// The worst of all that follows; `ok` only where everybody was heard.
+    /// The worst level in this document. It is `ok` only if no data is missing.
     level: Level,
-    /// The active controller, where the cluster says which it is.
+    /// The active controller, if the cluster reports it.
     controller_id: Option<i32>,
-    /// What is wrong, the gravest causes first.
+    /// Problems, the most severe first.
     findings: Vec<Finding>,
-    /// Why what is shown is not all there is.
+    /// Reasons why the data is incomplete.
     missing: Vec<String>,
     totals: Totals,
     brokers: Vec<Broker>,
     topics: Vec<Topic>,
-    /// Partitions with something wrong, 200 at most.
+    /// Partitions that are unhealthy or being reassigned, at most 200.
     partitions: Vec<Partition>,
     groups: Vec<Group>,
-    /// What changed since somebody watches, newest first.
+    /// Changes since polling started, newest first.
     events: Vec<Event>,
 }
 
-/// A cause, and what comes of it.
+/// A problem: its cause and its effects.
 #[derive(Clone, Debug, Serialize, ToSchema)]
 #[schema(as = PictureFinding)]
 pub struct Finding {
     level: Level,
-    /// What is wrong, and since when.
+    /// The cause, and when it began.
     cause: String,
     effects: Vec<String>,
-    /// The command that shows more.
+    /// A command that shows more detail.
     next: String,
 }
 
-/// Sums over the cluster; what nobody tells is null.
+/// Cluster totals. Unknown values are null.
 #[derive(Clone, Debug, Serialize, ToSchema)]
 #[schema(as = PictureTotals)]
 pub struct Totals {
@@ -102,14 +102,14 @@ pub struct Broker {
     rack: Option<String>,
     /// `serves`, `no answer` or `fenced`.
     state: &'static str,
-    /// Since when it does not serve.
+    /// When the broker became unreachable or fenced.
     since: Option<String>,
     is_controller: bool,
     leaders: usize,
     replicas: usize,
     replicas_out_of_sync: usize,
     log_bytes: Option<u64>,
-    /// How full its disks are, from 0 to 1.
+    /// Fraction of disk space used, from 0 to 1.
     disk_used: Option<f64>,
 }
 
@@ -128,7 +128,7 @@ pub struct Topic {
     bytes_in_per_second: Option<f64>,
 }
 
-/// A partition with something wrong, or on the move.
+/// A partition that is unhealthy or being reassigned.
 #[derive(Clone, Debug, Serialize, ToSchema)]
 #[schema(as = PicturePartition)]
 pub struct Partition {
@@ -140,7 +140,7 @@ pub struct Partition {
     replicas: Vec<i32>,
     in_sync: Vec<i32>,
     out_of_sync: Vec<i32>,
-    /// Replicas that a move is making.
+    /// Replicas that a reassignment is adding.
     being_made: Vec<i32>,
 }
 
@@ -153,30 +153,30 @@ pub struct Group {
     state: String,
     members: usize,
     topics: Vec<String>,
-    /// Records that it has not read.
+    /// Number of unconsumed records.
     lag: Option<u64>,
-    /// Whether partitions do not tell, so that the lag is at least this.
+    /// Whether some partitions are unavailable, so that the lag is a lower bound.
     is_partial: bool,
-    /// For how long the oldest of them has been waiting.
+    /// Age of the oldest unconsumed record.
     lag_ms: Option<u64>,
     records_in_per_second: Option<f64>,
     records_out_per_second: Option<f64>,
-    /// When the lag is gone at these rates.
+    /// Time to catch up at the current rates.
     drains_in_ms: Option<u64>,
     /// The lag over the last minutes, oldest first.
     lags: Vec<u64>,
-    /// What to say of it, with the reason.
+    /// The group's status, with the reason.
     verdict: String,
 }
 
-/// Something that changed.
+/// A change in the cluster.
 #[derive(Clone, Debug, Serialize, ToSchema)]
 #[schema(as = PictureEvent)]
 pub struct Event {
-    /// When the look that shows it was answered.
+    /// When the change was observed.
     at: String,
     text: String,
-    /// Whether things got worse by it.
+    /// Whether the change is for the worse.
     is_bad: bool,
 }
 
@@ -187,7 +187,7 @@ impl From<&Incident> for Event {
 }
 
 impl Picture {
-    /// The picture as a document.
+    /// Converts the cluster state to a document.
     pub fn document(&self) -> Document {
         let missing: Vec<String> = lacks(self).into_iter().map(|lack| lack.text).collect();
         let findings: Vec<Finding> = findings(self).into_iter().map(Finding::from).collect();
@@ -339,7 +339,7 @@ mod tests {
     }
 
     #[test]
-    fn nothing_is_well_before_anybody_answered() {
+    fn unreachable_cluster_is_not_healthy() {
         let mut picture = Picture::default();
         let refused = Looked { part: Part::Brokers, begun: 900, at: 1_000, answer: Err("refused".into()) };
         picture.take(refused);
@@ -347,7 +347,7 @@ mod tests {
     }
 
     #[test]
-    fn the_level_is_that_of_the_worst_and_its_cause_is_told_as_top_tells_it() {
+    fn reports_the_worst_level_and_the_same_cause_as_top() {
         let mut picture = Picture::default();
         answered(&mut picture, Part::Brokers, brokers(BrokerStatus::Serves));
         answered(&mut picture, Part::Partitions, partitions());
@@ -355,7 +355,7 @@ mod tests {
         answered(&mut picture, Part::Brokers, brokers(BrokerStatus::Silent));
         let told = picture.document();
         assert_eq!((told.level, told.partitions.len()), (Level::Fail, 1));
-        assert_eq!(told.findings[0].cause, "broker 2 does not answer since 00:00:01Z");
-        assert_eq!(told.events[0].text, "broker 2 does not answer");
+        assert_eq!(told.findings[0].cause, "broker 2 is unreachable since 00:00:01Z");
+        assert_eq!(told.events[0].text, "broker 2 is unreachable");
     }
 }

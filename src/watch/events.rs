@@ -1,4 +1,4 @@
-//! What changed from one look to the next, in the words of an incident log.
+//! Turns the differences between consecutive polls into event log entries.
 
 use std::collections::{BTreeMap, HashMap, VecDeque};
 
@@ -7,21 +7,21 @@ use serde::{Deserialize, Serialize};
 use super::merge::{Before, find_group, find_topic};
 use super::samples::{BrokerSample, BrokerStatus, GroupSample, PartitionSample, Snapshot, TopicSample};
 
-/// How many incidents are kept.
+/// Maximum number of events kept.
 const KEPT: usize = 200;
 
-/// A change that an operator would write down.
+/// An event: a change that belongs in an incident timeline.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Incident {
-    /// When the look that shows it was answered, in milliseconds since the epoch.
+    /// When the change was observed, in milliseconds since the epoch.
     pub at: i64,
-    /// What happened.
+    /// The description.
     pub text: String,
-    /// Whether things got worse by it.
+    /// Whether the change is for the worse.
     pub bad: bool,
 }
 
-/// Appends an incident, and forgets the oldest where there are too many.
+/// Appends an event, dropping the oldest if the log is full.
 pub(super) fn keep(log: &mut VecDeque<Incident>, incident: Incident) {
     log.push_back(incident);
     if log.len() > KEPT {
@@ -29,11 +29,11 @@ pub(super) fn keep(log: &mut VecDeque<Incident>, incident: Incident) {
     }
 }
 
-/// Appends what changed since `before`.
+/// Appends an event for each change since `before`.
 pub(super) fn record(log: &mut VecDeque<Incident>, before: &Before, now: &Snapshot, at: i64) {
     let mut say = |bad: bool, text: String| keep(log, Incident { at, text, bad });
     match before {
-        // The first answer is no change.
+        // The first response is not a change.
         Before::Brokers { brokers: old, .. } if old.is_empty() => {}
         Before::Topics(old) if old.is_empty() => {}
         Before::Brokers { brokers: old, controller, was_led } => {
@@ -51,9 +51,9 @@ fn brokers(old: &[BrokerSample], new: &Snapshot, say: &mut impl FnMut(bool, Stri
     for b in &new.brokers {
         let text = match (before.get(&b.id).copied().unwrap_or(BrokerStatus::Fenced), b.standing) {
             (was, is) if was == is => continue,
-            (_, BrokerStatus::Silent) => "does not answer",
+            (_, BrokerStatus::Silent) => "is unreachable",
             (_, BrokerStatus::Fenced) => "is fenced",
-            (BrokerStatus::Silent, BrokerStatus::Serves) => "answers again",
+            (BrokerStatus::Silent, BrokerStatus::Serves) => "is reachable again",
             (_, BrokerStatus::Serves) => "joined",
         };
         say(b.standing != BrokerStatus::Serves, format!("broker {} {text}", b.id));
@@ -65,7 +65,7 @@ fn brokers(old: &[BrokerSample], new: &Snapshot, say: &mut impl FnMut(bool, Stri
 
 fn controllers(before: Option<i32>, was_led: bool, new: &Snapshot, say: &mut impl FnMut(bool, String)) {
     match (was_led, new.leaderless.is_none(), before, new.controller) {
-        (true, false, ..) => say(true, "no controller is active".to_owned()),
+        (true, false, ..) => say(true, "no active controller".to_owned()),
         (false, true, _, Some(id)) => say(false, format!("controller {id} is active")),
         (false, true, _, None) => say(false, "a controller is active again".to_owned()),
         (_, _, Some(before), Some(after)) if before != after => {
@@ -76,7 +76,7 @@ fn controllers(before: Option<i32>, was_led: bool, new: &Snapshot, say: &mut imp
 }
 
 fn partitions(old: &[TopicSample], new: &Snapshot, say: &mut impl FnMut(bool, String)) {
-    // One broker going away changes thousands of partitions: told once a cause, not once a partition.
+    // Losing one broker changes thousands of partitions, so report once per cause instead of once per partition.
     let mut changes: BTreeMap<Change, Vec<String>> = BTreeMap::new();
     for topic in &new.topics {
         let Some(was) = find_topic(old, &topic.name) else {
@@ -100,7 +100,7 @@ fn partitions(old: &[TopicSample], new: &Snapshot, say: &mut impl FnMut(bool, St
     }
 }
 
-/// What can happen to a partition; the order is that of the log.
+/// A change to a partition. Events are logged in the order of the variants.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum Change {
     LeaderLost,
@@ -119,8 +119,8 @@ fn changes_of(p: &PartitionSample, q: &PartitionSample) -> Vec<Change> {
         (Some(a), Some(b)) if a != b => Some(Change::LeaderMoved(a, b)),
         _ => None,
     };
-    // The ISR is a set to the person, whatever order the controller keeps it in. Who left it because nobody wants a replica
-    // there any more has not fallen out, and who is new in it was never there before.
+    // Compare the ISR as a set, because its order does not matter. A replica that a reassignment removed has not fallen
+    // out of sync, and a newly added replica has not rejoined.
     let left = p.isr.iter().filter(|id| !q.isr.contains(id));
     let left = left.map(|id| if q.replicas.contains(id) { Change::IsrLeft(*id) } else { Change::ReplicaRemoved(*id) });
     let joined = q.isr.iter().filter(|id| !p.isr.contains(id));
@@ -139,12 +139,12 @@ impl Change {
         };
         match self {
             Change::LeaderLost => format!("no leader: {whom}"),
-            Change::LeaderFound(id) => format!("broker {id} leads again: {whom}"),
+            Change::LeaderFound(id) => format!("broker {id} elected leader: {whom}"),
             Change::LeaderMoved(from, to) => format!("leader moved {from} → {to}: {whom}"),
             Change::IsrLeft(id) => format!("broker {id} fell out of the ISR: {whom}"),
-            Change::IsrJoined(id) => format!("broker {id} is in the ISR again: {whom}"),
-            Change::ReplicaMade(id) => format!("broker {id} has a new replica: {whom}"),
-            Change::ReplicaRemoved(id) => format!("replica taken off broker {id}: {whom}"),
+            Change::IsrJoined(id) => format!("broker {id} rejoined the ISR: {whom}"),
+            Change::ReplicaMade(id) => format!("replica added on broker {id}: {whom}"),
+            Change::ReplicaRemoved(id) => format!("replica removed from broker {id}: {whom}"),
         }
     }
 }
@@ -199,11 +199,11 @@ mod tests {
     }
 
     #[test]
-    fn a_lost_broker_reads_like_an_incident_log() {
+    fn reports_each_step_of_losing_a_broker() {
         let before = Snapshot { brokers: vec![broker(3, BrokerStatus::Serves)], ..cluster(Some(3), &[1, 2, 3], 2) };
         let silent = Snapshot { brokers: vec![broker(3, BrokerStatus::Silent)], ..before.clone() };
         let after = Snapshot { brokers: vec![broker(3, BrokerStatus::Fenced)], ..cluster(Some(1), &[1, 2], 1) };
-        assert_eq!(changes(&before, &silent), ["broker 3 does not answer"]);
+        assert_eq!(changes(&before, &silent), ["broker 3 is unreachable"]);
         assert_eq!(
             changes(&silent, &after),
             [
@@ -213,25 +213,25 @@ mod tests {
                 "group g: 2 → 1 members"
             ]
         );
-        assert_eq!(changes(&silent, &before), ["broker 3 answers again"]);
+        assert_eq!(changes(&silent, &before), ["broker 3 is reachable again"]);
     }
 
     #[test]
-    fn losing_and_finding_the_controller_is_told() {
+    fn reports_controller_loss_and_recovery() {
         let led =
             Snapshot { brokers: vec![broker(1, BrokerStatus::Serves)], controller: Some(2), ..Snapshot::default() };
         let lost = Snapshot { controller: None, leaderless: Some(Since::default()), ..led.clone() };
-        assert_eq!(changes(&led, &lost), ["no controller is active"]);
+        assert_eq!(changes(&led, &lost), ["no active controller"]);
         assert_eq!(changes(&lost, &led), ["controller 2 is active"]);
     }
 
     #[test]
-    fn a_reordered_isr_is_no_change() {
+    fn ignores_a_reordered_isr() {
         assert!(changes(&cluster(Some(1), &[1, 2, 3], 0), &cluster(Some(1), &[3, 1, 2], 0)).is_empty());
     }
 
     #[test]
-    fn a_replica_that_is_moved_has_not_fallen_out() {
+    fn reassigned_replica_is_not_reported_as_out_of_sync() {
         let with = |replicas: &[i32], isr: &[i32], made: &[i32]| {
             let mut s = cluster(Some(1), isr, 0);
             let p = &mut s.topics[0].partitions[0];
@@ -241,13 +241,13 @@ mod tests {
         let (before, copying) = (with(&[1, 2, 3], &[1, 2, 3], &[]), with(&[1, 2, 3, 4], &[1, 2, 3], &[4]));
         let after = with(&[1, 2, 4], &[1, 2, 4], &[]);
         assert!(changes(&before, &copying).is_empty());
-        let moved = ["broker 4 has a new replica: clicks-0", "replica taken off broker 3: clicks-0"];
+        let moved = ["replica added on broker 4: clicks-0", "replica removed from broker 3: clicks-0"];
         assert_eq!(changes(&copying, &after), moved);
-        assert_eq!(changes(&before, &after), moved, "nobody looked while it was copied");
+        assert_eq!(changes(&before, &after), moved, "no poll ran during the copy");
     }
 
     #[test]
-    fn one_cause_is_one_line_however_many_partitions_it_touches() {
+    fn reports_one_event_per_cause() {
         let with = |isr: &[i32]| {
             let mut s = cluster(Some(1), isr, 0);
             let p = s.topics[0].partitions[0].clone();
@@ -258,7 +258,7 @@ mod tests {
     }
 
     #[test]
-    fn losing_the_leader_and_the_topic_are_told() {
+    fn reports_leader_loss_and_topic_deletion() {
         let before = cluster(Some(1), &[1], 0);
         assert_eq!(changes(&before, &cluster(None, &[1], 0)), ["no leader: clicks-0"]);
         assert_eq!(changes(&before, &Snapshot { topics: vec![], ..before.clone() }), ["topic clicks deleted"]);

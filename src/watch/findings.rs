@@ -1,4 +1,5 @@
-//! What is wrong, by cause: one broker that is away explains thousands of partitions. The rows are on the Partitions tab.
+//! Problems, grouped by cause: one unavailable broker explains thousands of unhealthy partitions. The Partitions tab
+//! lists them individually.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -12,31 +13,31 @@ use logbus_model::{OFFSETS_TOPIC, SuggestedCommand};
 use logbus_ops::causes::{self, Cause, Placed};
 use logbus_ops::evidence::{Evidence, Missing};
 
-/// A cause, and what comes of it.
+/// A problem: its cause and its effects.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Finding {
-    /// How bad it is.
+    /// The severity.
     pub health: Health,
-    /// What is wrong, and since when.
+    /// The cause, and when it began.
     pub cause: String,
-    /// What comes of it.
+    /// The effects.
     pub effects: Vec<String>,
-    /// The command that shows more.
+    /// A command that shows more detail.
     pub next: String,
-    /// Whether figures are missing for it.
+    /// Whether the problem makes other data unavailable.
     pub hides: bool,
 }
 
-/// Why what is shown is not all there is.
+/// A reason why the data is incomplete.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Lack {
-    /// Who or what is missing.
+    /// Description of the missing data.
     pub text: String,
-    /// The command that shows more.
+    /// A command that shows more detail.
     pub next: String,
 }
 
-/// Everything that is missing in what is shown.
+/// Returns every reason why the data is incomplete.
 pub fn lacks(picture: &Picture) -> Vec<Lack> {
     let causes = findings(picture).into_iter().filter(|f| f.hides).map(|f| {
         let colon = if f.effects.is_empty() { "" } else { ": " };
@@ -45,39 +46,43 @@ pub fn lacks(picture: &Picture) -> Vec<Lack> {
     causes.chain(lacking(picture).into_iter().map(|text| Lack { text, next: "logbus doctor".to_owned() })).collect()
 }
 
-/// What the last answers lacked, but for what a broker that is away would have told: that is said of the broker.
+/// Describes failed polls and gaps in the last responses. Omits gaps caused by an unavailable broker, which has its own
+/// finding.
 pub fn lacking(picture: &Picture) -> Vec<String> {
     if picture.seen.deaf().is_some() {
         return Vec::new();
     }
     let failing = Part::ALL
         .into_iter()
-        .filter_map(|part| Some(format!("no {}: {}", part.name(), picture.seen.failing(part)?.why)));
+        .filter_map(|part| Some(format!("cannot fetch {}: {}", part.name(), picture.seen.failing(part)?.why)));
     let away = Trust::of(picture).away;
     let gaps = picture.seen.gaps().filter(|gap| gap.broker.is_none_or(|id| !away.contains(&id)));
-    let gaps = gaps.map(|gap| format!("no {}", gap.text));
+    let gaps = gaps.map(|gap| format!("missing {}", gap.text));
     let dark = Some(out_of_sight(picture)).filter(|n| *n > 0).map(|n| {
-        format!("groups kept in {} of {OFFSETS_TOPIC} are out of sight", format::plural(n, "partition", "partitions"))
+        format!(
+            "groups may be missing: {} of {OFFSETS_TOPIC} unavailable",
+            format::plural(n, "partition", "partitions")
+        )
     });
     failing.chain(gaps).chain(dark).collect()
 }
 
-/// What the last answer to a part lacked that is asked for only while somebody looks at it.
+/// Describes the failed poll and the gaps of one on-demand part.
 pub fn lacking_of(picture: &Picture, part: Part) -> Vec<String> {
     let away = Trust::of(picture).away;
-    let failing = picture.seen.failing(part).map(|since| format!("no {}: {}", part.name(), since.why));
+    let failing = picture.seen.failing(part).map(|since| format!("cannot fetch {}: {}", part.name(), since.why));
     let gaps = picture.seen.gaps_of(part).iter().filter(|gap| gap.broker.is_none_or(|id| !away.contains(&id)));
-    failing.into_iter().chain(gaps.map(|gap| format!("no {}", gap.text))).collect()
+    failing.into_iter().chain(gaps.map(|gap| format!("missing {}", gap.text))).collect()
 }
 
-/// Partitions that keep groups and do not answer: nobody tells of those groups, not even that they exist.
+/// Counts the unavailable partitions of the offsets topic. The groups stored in them cannot even be listed.
 pub fn out_of_sight(picture: &Picture) -> usize {
     let away = Trust::of(picture).away;
     let kept = picture.snapshot.topics.iter().filter(|t| t.name == OFFSETS_TOPIC).flat_map(|t| &t.partitions);
     kept.filter(|p| p.leader.is_none_or(|id| away.contains(&id))).count()
 }
 
-/// What is wrong, the gravest causes first.
+/// Returns the problems, the most severe first.
 pub fn findings(picture: &Picture) -> Vec<Finding> {
     let (snapshot, trust) = (&picture.snapshot, Trust::of(picture));
     let mut found = Vec::new();
@@ -85,17 +90,17 @@ pub fn findings(picture: &Picture) -> Vec<Finding> {
         found.push(Finding { health, cause, effects, next: next.to_owned(), hides });
     };
     if let Some(since) = picture.seen.deaf() {
-        let cause = format!("nobody answers {}", format::since(since));
-        add(Health::Broken, true, cause, vec!["this is what was known then".to_owned()], "logbus doctor");
+        let cause = format!("cluster unreachable {}", format::since(since));
+        add(Health::Broken, true, cause, vec!["showing the last known state".to_owned()], "logbus doctor");
     }
     if let Some(since) = &snapshot.leaderless {
-        let effect = "what is told of partitions may be as old".to_owned();
+        let effect = "the brokers' partition metadata may be stale".to_owned();
         add(Health::Broken, true, no_controller(since), vec![effect], "logbus quorum describe");
     }
     for cause in away(picture) {
         let broker = snapshot.brokers.iter().find(|b| b.id == cause.broker);
         let is_silent = broker.is_some_and(|b| b.standing == BrokerStatus::Silent);
-        let what = if is_silent { "does not answer" } else { "is fenced" };
+        let what = if is_silent { "is unreachable" } else { "is fenced" };
         let since = broker.and_then(|b| b.out.as_ref()).map(|since| format!(" {}", format::since(since)));
         let text = format!("broker {} {what}{}", cause.broker, since.unwrap_or_default());
         add(Health::Broken, is_silent || cause.offline > 0, text, effects(&cause), &cause.next());
@@ -103,14 +108,14 @@ pub fn findings(picture: &Picture) -> Vec<Finding> {
     for broker in snapshot.brokers.iter().filter(|b| b.failed_dirs > 0) {
         let dirs = format::plural(broker.failed_dirs, "log directory", "log directories");
         let next = SuggestedCommand::new("brokers log-dirs").arg(broker.id).to_string();
-        add(Health::Broken, false, format!("broker {} lost {dirs}", broker.id), Vec::new(), &next);
+        add(Health::Broken, false, format!("broker {} has {dirs} offline", broker.id), Vec::new(), &next);
     }
     let partitions = || snapshot.topics.iter().flat_map(|t| &t.partitions);
     let is_away = |id: &i32| trust.away.contains(id);
     let orphans = partitions().filter(|p| p.leader.is_none() && !p.replicas.iter().any(is_away)).count();
     if orphans > 0 {
         let cause =
-            format!("{} offline, and the brokers are there", format::plural(orphans, "partition", "partitions"));
+            format!("{} offline although the brokers are up", format::plural(orphans, "partition", "partitions"));
         add(Health::Broken, true, cause, Vec::new(), "logbus topics describe --unavailable");
     }
     let mut behind: BTreeMap<i32, usize> = BTreeMap::new();
@@ -119,26 +124,27 @@ pub fn findings(picture: &Picture) -> Vec<Finding> {
     }
     for broker in snapshot.brokers.iter().filter(|b| b.standing == BrokerStatus::Serves) {
         let Some(percent) = broker.full_disk else { continue };
-        let out = behind.remove(&broker.id).map(|out| format::plural(out, "replica out", "replicas out"));
-        let cause = format!("the disk of broker {} is {percent} % full", broker.id);
+        let out =
+            behind.remove(&broker.id).map(|out| format::plural(out, "replica out of sync", "replicas out of sync"));
+        let cause = format!("the disk of broker {} is {percent}% full", broker.id);
         let next = SuggestedCommand::new("brokers log-dirs").arg(broker.id).to_string();
         add(Health::AtRisk, false, cause, out.into_iter().collect(), &next);
     }
     if !behind.is_empty() {
         let (ids, out): (BTreeSet<i32>, usize) = (behind.keys().copied().collect(), behind.values().sum());
-        let is = if ids.len() == 1 { "answers and is behind" } else { "answer and are behind" };
-        let out = format::plural(out, "replica out", "replicas out");
+        let is = if ids.len() == 1 { "is reachable but lagging" } else { "are reachable but lagging" };
+        let out = format::plural(out, "replica out of sync", "replicas out of sync");
         add(Health::AtRisk, false, format!("{} {is}", named(&ids)), vec![out], "logbus isr");
     }
     found
 }
 
-/// The words for a controller that is missing.
+/// Formats the message for a missing controller.
 pub fn no_controller(since: &Since) -> String {
     format!("no active controller {}", format::since(since))
 }
 
-/// `broker 3`, `brokers 1, 2`, `7 brokers`.
+/// Formats a set of brokers: `broker 3`, `brokers 1, 2` or `7 brokers`.
 pub fn named(ids: &BTreeSet<i32>) -> String {
     match ids.len() {
         1 => format!("broker {}", ids.iter().next().copied().unwrap_or_default()),
@@ -147,10 +153,10 @@ pub fn named(ids: &BTreeSet<i32>) -> String {
     }
 }
 
-/// Brokers that are away and what comes of it, counted as everywhere.
+/// Returns the unavailable brokers and their effects, counted as in the other commands.
 fn away(picture: &Picture) -> Vec<Cause> {
     let snapshot = &picture.snapshot;
-    // Nearly always, and then nobody has to go through all partitions and groups.
+    // Fast path for the usual case, which avoids scanning all partitions and groups.
     if snapshot.brokers.iter().all(|b| b.standing == BrokerStatus::Serves) {
         return Vec::new();
     }
@@ -170,9 +176,9 @@ fn away(picture: &Picture) -> Vec<Cause> {
 
 fn effects(cause: &Cause) -> Vec<String> {
     let counts = [
-        (cause.replicas, "replica out", "replicas out"),
+        (cause.replicas, "replica unavailable", "replicas unavailable"),
         (cause.offline, "partition offline", "partitions offline"),
-        (cause.groups, "group stands", "groups stand"),
+        (cause.groups, "group stalled", "groups stalled"),
     ];
     counts.iter().filter(|(n, ..)| *n > 0).map(|(n, one, many)| format::plural(*n, one, many)).collect()
 }
@@ -206,18 +212,18 @@ mod tests {
     }
 
     #[test]
-    fn one_broker_that_is_away_explains_all_that_comes_of_it() {
+    fn one_unreachable_broker_is_one_finding() {
         let brokers = vec![broker(1, BrokerStatus::Serves, 0), broker(3, BrokerStatus::Silent, 44_534_000)];
         let partitions = vec![partition(0, Some(1), &[1, 3], &[1]), partition(1, None, &[3], &[3])];
         assert_eq!(
             said(&picture(brokers, partitions)),
-            ["broker 3 does not answer since 12:22:14Z: 2 replicas out, 1 partition offline, 1 group stands \
-              > logbus brokers describe 3"]
+            ["broker 3 is unreachable since 12:22:14Z: 2 replicas unavailable, 1 partition offline, 1 group \
+                 stalled > logbus brokers describe 3"]
         );
     }
 
     #[test]
-    fn the_controller_comes_first_and_then_whoever_takes_the_most_with_him() {
+    fn lists_the_controller_first_then_brokers_by_impact() {
         let at = |s: i64| 44_534_000 + s * 1000;
         let brokers = vec![
             broker(1, BrokerStatus::Fenced, at(0)),
@@ -229,43 +235,43 @@ mod tests {
         assert_eq!(
             said(&picture),
             [
-                "no active controller since 12:22:14Z: what is told of partitions may be as old \
-                 > logbus quorum describe",
-                "broker 2 does not answer since 12:23:14Z: 1 replica out, 1 partition offline, 1 group stands \
-                 > logbus brokers describe 2",
-                "broker 1 is fenced since 12:22:14Z: 1 replica out > logbus brokers describe 1",
+                "no active controller since 12:22:14Z: the brokers' partition metadata may be stale > logbus quorum \
+                 describe",
+                "broker 2 is unreachable since 12:23:14Z: 1 replica unavailable, 1 partition offline, 1 group \
+                 stalled > logbus brokers describe 2",
+                "broker 1 is fenced since 12:22:14Z: 1 replica unavailable > logbus brokers describe 1",
             ]
         );
         let lacks: Vec<String> = lacks(&picture).into_iter().map(|lack| lack.next).collect();
-        assert_eq!(lacks, ["logbus quorum describe", "logbus brokers describe 2"], "all that can be told of 1 is told");
+        assert_eq!(lacks, ["logbus quorum describe", "logbus brokers describe 2"], "fenced broker 1 hides no data");
     }
 
     #[test]
-    fn a_replica_that_lags_on_a_broker_that_answers_is_a_cause_of_its_own_and_a_move_is_none() {
+    fn lagging_replica_is_a_finding_but_a_reassignment_is_not() {
         let brokers = vec![broker(1, BrokerStatus::Serves, 0), broker(2, BrokerStatus::Serves, 0)];
         let moving = PartitionSample { made: vec![2], ..partition(1, Some(1), &[1, 2], &[1]) };
         let lagging = partition(0, Some(1), &[1, 2], &[1]);
         assert_eq!(said(&picture(brokers.clone(), vec![moving.clone()])), [] as [&str; 0]);
         assert_eq!(
             said(&picture(brokers, vec![lagging, moving])),
-            ["broker 2 answers and is behind: 1 replica out > logbus isr"]
+            ["broker 2 is reachable but lagging: 1 replica out of sync > logbus isr"]
         );
         let full = BrokerSample { full_disk: Some(98), ..broker(2, BrokerStatus::Serves, 0) };
         let lagging = partition(0, Some(1), &[1, 2], &[1]);
         assert_eq!(
             said(&picture(vec![broker(1, BrokerStatus::Serves, 0), full], vec![lagging])),
-            ["the disk of broker 2 is 98 % full: 1 replica out > logbus brokers log-dirs 2"]
+            ["the disk of broker 2 is 98% full: 1 replica out of sync > logbus brokers log-dirs 2"]
         );
     }
 
     #[test]
-    fn when_nobody_answers_that_is_the_cause() {
+    fn reports_an_unreachable_cluster() {
         let mut picture = picture(vec![broker(1, BrokerStatus::Serves, 0)], vec![partition(0, Some(1), &[1], &[1])]);
         let answer: Result<Look, String> = Err("refused".into());
         picture.seen.note(&Looked { part: Part::Brokers, begun: 44_534_000, at: 44_536_000, answer });
         assert_eq!(
             said(&picture),
-            ["nobody answers since before 12:22:14Z: this is what was known then > logbus doctor"]
+            ["cluster unreachable since before 12:22:14Z: showing the last known state > logbus doctor"]
         );
     }
 }

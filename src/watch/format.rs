@@ -1,4 +1,4 @@
-//! Numbers as people read them: short counts, sizes, durations, clock times. Empty is `-`.
+//! Formats counts, sizes, durations and times for display. A missing value is `-`.
 
 use std::time::Duration;
 
@@ -7,10 +7,10 @@ use logbus_model::format;
 
 pub use logbus_model::format::byte_rate;
 
-/// What stands for "nothing to say".
+/// Placeholder for a missing value.
 pub const EMPTY: &str = "-";
 
-/// A count in at most six characters or so: `12,400`, `8.1 M`, `52 M`.
+/// Formats a count in about six characters: `12,400`, `8.1 M`, `52 M`.
 pub fn count(n: u64) -> String {
     match n {
         0..=99_999 => grouped(n),
@@ -18,12 +18,12 @@ pub fn count(n: u64) -> String {
     }
 }
 
-/// A count with thousands separated: `61,200,004`.
+/// Formats a count with thousands separators: `61,200,004`.
 pub fn grouped(n: u64) -> String {
     format::grouped(n)
 }
 
-/// Records a second: `0.4`, `18`, `2.1 k`.
+/// Formats records per second: `0.4`, `18`, `2.1 k`.
 pub fn rate(per_second: f64) -> String {
     if per_second < 0.05 {
         "0".to_owned()
@@ -34,34 +34,34 @@ pub fn rate(per_second: f64) -> String {
     }
 }
 
-/// Bytes in binary units: `812 B`, `1.2 GiB`.
+/// Formats bytes in binary units: `812 B`, `1.2 GiB`.
 pub fn bytes(n: u64) -> String {
     format::size(n)
 }
 
-/// A duration: `0s`, `9s`, `3m12s`, `1d06h`.
+/// Formats a duration: `350ms`, `9s`, `3m12s`, `1d06h`.
 pub fn duration_ms(ms: u64) -> String {
     format::duration(Duration::from_millis(ms))
 }
 
-/// The time of day in UTC: `02:14:07Z`.
+/// Formats the time of day in UTC: `02:14:07Z`.
 pub fn clock(ms: i64) -> String {
     let s = ms.div_euclid(1000).rem_euclid(86_400);
     format!("{:02}:{:02}:{:02}Z", s / 3600, s % 3600 / 60, s % 60)
 }
 
-/// Day and time in UTC: `2026-11-22 02:14:07Z`.
+/// Formats the date and time in UTC: `2026-11-22 02:14:07Z`.
 pub fn time(ms: i64) -> String {
     let time = jiff::Timestamp::from_millisecond(ms);
     time.map_or_else(|_| EMPTY.to_owned(), |time| time.strftime("%Y-%m-%d %H:%M:%SZ").to_string())
 }
 
-/// Since when something is so: `since 02:14:07Z`.
+/// Formats the start of a condition: `since 02:14:07Z`.
 pub fn since(since: &Since) -> String {
     format!("since {}{}", if since.or_before { "before " } else { "" }, clock(since.at))
 }
 
-/// Broker ids as lists print them: `1,2,3`.
+/// Formats broker IDs: `1,2,3`.
 pub fn ids(ids: &[i32]) -> String {
     if ids.is_empty() {
         return EMPTY.to_owned();
@@ -69,17 +69,17 @@ pub fn ids(ids: &[i32]) -> String {
     ids.iter().map(i32::to_string).collect::<Vec<_>>().join(",")
 }
 
-/// A number of things: `1 partition`, `71 replicas`.
+/// Formats a count with its noun: `1 partition`, `71 replicas`.
 pub fn plural(n: usize, one: &str, many: &str) -> String {
     if n == 1 { format!("1 {one}") } else { format!("{} {many}", grouped(n as u64)) }
 }
 
-/// `value` through `f`, or the dash.
+/// Formats `value` with `f`, or returns a dash for `None`.
 pub fn or_dash<T>(value: Option<T>, f: impl FnOnce(T) -> String) -> String {
     value.map_or_else(|| EMPTY.to_owned(), f)
 }
 
-/// The last `width` cells of a series as blocks, oldest at the left, scaled from zero to the largest shown.
+/// Draws a series as at most `width` block characters, oldest first, scaled from zero to the maximum.
 pub fn sparkline(series: &[u64], width: usize) -> String {
     const BLOCKS: [char; 8] = ['▁', '▂', '▃', '▄', '▅', '▆', '▇', '█'];
     let buckets = bucketed(series, width);
@@ -92,7 +92,7 @@ pub fn sparkline(series: &[u64], width: usize) -> String {
     buckets.into_iter().map(cell).collect()
 }
 
-/// At most `width` values; when the series is longer each is the largest of its share, so that a spike is never lost.
+/// Reduces a series to at most `width` values. Each is the maximum of its bucket, so that no spike is lost.
 fn bucketed(series: &[u64], width: usize) -> Vec<u64> {
     if series.len() <= width {
         return series.to_vec();
@@ -106,7 +106,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn counts_stay_exact_until_they_no_longer_fit_a_glance() {
+    fn abbreviates_only_large_counts() {
         assert_eq!(count(12_400), "12,400");
         assert_eq!(count(8_100_000), "8.1 M");
         assert_eq!(count(61_200_004), "61.2 M");

@@ -1,7 +1,8 @@
-//! The last minutes of looks, folded into what rates, verdicts and sparklines need. Pure; time comes with each look.
+//! The last few minutes of polls, reduced to what rates, verdicts and sparklines need. This module is pure: each poll
+//! carries its time.
 //!
-//! What moves is counted from one look to the next, and only where both told of the same log: what was not seen is never
-//! taken for traffic.
+//! Growth is counted between consecutive polls, and only if both reported the same log. A gap in the data is never
+//! mistaken for traffic.
 
 use std::collections::{HashMap, VecDeque};
 use std::time::Duration;
@@ -10,21 +11,21 @@ use super::samples::{GroupSample, PartitionSample, TopicSample};
 use logbus_model::Uuid;
 use logbus_ops::reassign::progress::Progress;
 
-/// How far back sparklines look, in milliseconds.
+/// Time span of sparklines.
 const SPAN_MS: i64 = 300_000;
-/// Rates are taken over this many milliseconds: long enough to be steady, short enough to follow.
+/// Window for rates: long enough to be steady, and short enough to follow changes.
 const RATE_MS: i64 = 10_000;
-/// Steps of commits are looked for in this many milliseconds: a few of the default commit interval, 5 s.
+/// Window in which to look for commits: several times the default commit interval of 5s.
 const STEPS_MS: i64 = 30_000;
-/// A group is watched in each partition for one to two times this many milliseconds.
+/// A group's progress in a partition is measured over one to two times this window.
 const WATCH_MS: i64 = 15_000;
-/// Bound on points a series, whatever the interval.
+/// Maximum number of points per series, regardless of the poll interval.
 const MAX_POINTS: usize = 600;
 
 /// A value at a time.
 type Point<T> = (i64, T);
 
-/// What the looks of the last five minutes add up to.
+/// Aggregates of the last five minutes of polls.
 #[derive(Clone, Debug, Default)]
 pub struct History {
     records: HashMap<String, Growth>,
@@ -33,18 +34,19 @@ pub struct History {
     moves: VecDeque<Point<Progress>>,
 }
 
-/// How much has come to a topic since we watch.
+/// The growth of a topic since polling started.
 #[derive(Clone, Debug, Default)]
 struct Growth {
     id: Uuid,
-    /// Index, whose replica it is and what it was, of each partition that told, by index.
+    /// Partition index, broker ID and last value of each partition that reported one, sorted by index.
     last: Vec<(i32, i32, i64)>,
     sum: i64,
     points: VecDeque<Point<i64>>,
 }
 
 impl Growth {
-    /// `now_at` has index, leader and value of each partition; none where a leader did not tell.
+    /// Adds a sample. `values` yields each partition's index, leader and value, which is `None` if the leader did not
+    /// respond.
     fn push(&mut self, id: Uuid, at: i64, told: impl Iterator<Item = (i32, i32, Option<i64>)>) {
         if id != self.id {
             *self = Growth { id, ..Growth::default() };
@@ -68,31 +70,31 @@ impl Growth {
 
     fn rate(&self) -> Option<f64> {
         let last = self.points.back()?;
-        // With looks further apart than the window, the last two are what there is.
+        // If polls are further apart than the window, use the last two.
         let first = self.points.iter().find(|(at, _)| last.0 - at <= RATE_MS).filter(|p| p.0 < last.0);
         let first = first.or_else(|| self.points.iter().rev().nth(1)).filter(|p| p.0 < last.0)?;
         Some((last.1 - first.1) as f64 * 1000.0 / (last.0 - first.0) as f64)
     }
 }
 
-/// A group over time.
+/// The history of a group.
 #[derive(Clone, Debug, Default)]
 pub(super) struct GroupSeries {
     places: Places,
     read: i64,
     points: VecDeque<Point<GroupPoint>>,
-    /// When the looks began that follow each other without a gap.
+    /// Start of the current run of polls without a gap.
     unbroken_since: Option<i64>,
 }
 
-/// Sums of a group at one look.
+/// A group's totals at one poll.
 #[derive(Clone, Copy, Debug, Default)]
 struct GroupPoint {
     read: i64,
     lag: u64,
 }
 
-/// Where a group stood in a partition at one look.
+/// A group's position in a partition at one poll.
 #[derive(Clone, Copy, Debug, PartialEq)]
 struct Mark {
     at: i64,
@@ -101,11 +103,11 @@ struct Mark {
     lag: u64,
 }
 
-/// Where a group stands in a partition, and where it stood.
+/// A group's current and earlier positions in a partition.
 #[derive(Clone, Copy, Debug)]
 struct Place {
     now: Mark,
-    /// The first look at which records waited and the commit was what it is now.
+    /// The first poll that had lag and the current committed offset.
     still: Mark,
     older: Mark,
     newer: Mark,
@@ -125,8 +127,8 @@ impl Place {
     }
 }
 
-/// Where a group stands in each partition, by topic and index, which is how looks tell it: tens of thousands are gone through at
-/// each of them.
+/// A group's positions, sorted by topic and partition. Polls report them in the same order, and each poll may visit
+/// tens of thousands.
 #[derive(Clone, Debug, Default)]
 struct Places(Vec<(String, Vec<(i32, Place)>)>);
 
@@ -138,7 +140,7 @@ impl Places {
         Some(&places[at].1)
     }
 
-    /// Adds one that comes behind all others.
+    /// Appends a position, which must sort after all others.
     fn push(&mut self, topic: &str, partition: i32, place: Place) {
         match self.0.last_mut().filter(|(name, _)| name == topic) {
             Some((_, places)) => places.push((partition, place)),
@@ -147,32 +149,33 @@ impl Places {
     }
 }
 
-/// What came of watching a group in a partition.
+/// A group's progress in a partition over a window.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub(super) struct Watch {
     pub seconds: f64,
-    /// How far the committed offset went; below 0 when it went back.
+    /// Change of the committed offset. Negative if it moved back.
     pub moved: i64,
-    /// Records that came a second.
+    /// Records produced per second.
     pub in_rate: f64,
     pub lag_before: u64,
 }
 
 impl History {
-    /// Counts what has come to topics, from where their logs end.
+    /// Records the growth of topics from their end offsets.
     pub fn push_ends(&mut self, topics: &[TopicSample], at: i64) {
-        // Whoever leads, it is the same log.
+        // Offsets are comparable across leader changes.
         push(&mut self.records, topics, at, |p| (0, p.end));
     }
 
-    /// Counts what logs have grown by, from the sizes of the leaders' replicas. Retention makes it less, never negative.
+    /// Records the growth of topics from the sizes of the leader replicas. Retention reduces the growth, but never
+    /// below zero.
     pub fn push_sizes(&mut self, topics: &[TopicSample], at: i64) {
         push(&mut self.bytes, topics, at, |p| {
             (p.leader.unwrap_or(-1), p.size.map(|size| i64::try_from(size).unwrap_or(i64::MAX)))
         });
     }
 
-    /// Notes where groups stand.
+    /// Records the committed offsets of groups.
     pub fn push_groups(&mut self, groups: &[GroupSample], at: i64) {
         let mut before = std::mem::take(&mut self.groups);
         for group in groups {
@@ -184,7 +187,7 @@ impl History {
             }
             self.groups.insert(group.id.clone(), series);
         }
-        // A coordinator that has just come back may not know its groups yet.
+        // Keep the history of missing groups: a restarted coordinator may not have loaded them yet.
         for (id, mut series) in before {
             if series.points.back().is_some_and(|(last, _)| at - last <= SPAN_MS) {
                 series.break_off();
@@ -193,7 +196,7 @@ impl History {
         }
     }
 
-    /// Notes how far moves are.
+    /// Records the progress of reassignments.
     pub fn push_moves(&mut self, moves: &Progress, at: i64) {
         self.moves.push_back((at, moves.clone()));
         while self.moves.front().is_some_and(|(then, _)| at - then > STEPS_MS) {
@@ -201,14 +204,14 @@ impl History {
         }
     }
 
-    /// Bytes a second that replicas on their way get, since the first look that saw any; none after a single one.
+    /// Returns the bytes per second copied by all reassignments, since the first poll that saw any. Needs two polls.
     pub fn moved(&self) -> Option<f64> {
         let (first, then) = self.moves.iter().find(|(_, moves)| !moves.partitions.is_empty())?;
         let (last, now) = self.moves.back()?;
         (last > first).then(|| now.rate_since(then, Duration::from_millis(last.abs_diff(*first))))
     }
 
-    /// The same of one partition.
+    /// Returns the bytes per second copied by the reassignment of one partition.
     pub fn moved_of(&self, topic: &str, partition: i32) -> Option<f64> {
         let done = |moves: &Progress| {
             let found = moves.partitions.iter().find(|p| p.topic == topic && p.partition == partition);
@@ -219,28 +222,28 @@ impl History {
         (last > first).then(|| now.saturating_sub(then) as f64 * 1000.0 / (last - first) as f64)
     }
 
-    /// Forgets the last ends: what comes next was not seen coming.
+    /// Discards the last end offsets after a failed poll, so that the gap is not counted as traffic.
     pub fn lose_ends(&mut self) {
         self.records.clear();
     }
 
-    /// Forgets where groups stood, for the same reason.
+    /// Discards the positions of groups after a failed poll, for the same reason.
     pub fn lose_groups(&mut self) {
         self.groups.values_mut().for_each(GroupSeries::break_off);
     }
 
-    /// Records a second that arrive in a topic; none while a partition does not tell.
+    /// Returns the records per second produced to a topic, or `None` while a partition's offset is unknown.
     pub fn topic_in(&self, topic: &str) -> Option<f64> {
         self.records.get(topic)?.rate()
     }
 
-    /// Bytes a second that a topic grows by on disk.
+    /// Returns the bytes per second by which a topic grows on disk.
     pub fn topic_bytes_in(&self, topic: &str) -> Option<f64> {
         self.bytes.get(topic)?.rate()
     }
 
-    /// Records a second that a group commits. Commits come in steps, every few seconds: the rate is taken from step
-    /// to step, and is unknown until enough time has passed without one.
+    /// Returns the records per second that a group commits. Commits occur every few seconds, so the rate is measured
+    /// from commit to commit. Without commits it is unknown until enough time has passed.
     pub fn group_out(&self, group: &str) -> Option<f64> {
         let series = self.groups.get(group)?;
         let (now, last) = *series.points.back()?;
@@ -253,19 +256,19 @@ impl History {
             [oldest, .., newest] => {
                 Some((newest.1.read - oldest.1.read) as f64 * 1000.0 / (newest.0 - oldest.0) as f64)
             }
-            // One step says how far, not how fast.
+            // One commit gives a distance but no rate.
             [_] => None,
             [] if last.lag == 0 || now - recent.first()?.0 >= RATE_MS => Some(0.0),
             [] => None,
         }
     }
 
-    /// The group's lag over time, oldest first.
+    /// Returns the group's lag over time, oldest first.
     pub fn group_lags(&self, group: &str) -> Vec<u64> {
         self.groups.get(group).map(|series| series.points.iter().map(|(_, p)| p.lag).collect()).unwrap_or_default()
     }
 
-    /// What is known of a group.
+    /// Returns the history of a group.
     pub(super) fn group(&self, group: &str) -> Option<&GroupSeries> {
         self.groups.get(group)
     }
@@ -280,7 +283,7 @@ fn push(
     let mut before = std::mem::take(all);
     for topic in topics {
         let mut growth = before.remove(&topic.name).unwrap_or_default();
-        // Nothing comes to a partition without leader, and nothing is missing.
+        // A partition without a leader receives no records, so the sum is still complete.
         let led = topic.partitions.iter().filter(|p| p.leader.is_some());
         growth.push(
             topic.id,
@@ -295,8 +298,8 @@ fn push(
 }
 
 impl GroupSeries {
-    /// What came of watching the group in a partition: over the last half minute at most, or for as long as its commit stands
-    /// still. None after a single look.
+    /// Returns the group's progress in a partition over at most the last 30 seconds, or since its committed offset
+    /// stopped moving. Needs two polls.
     pub(super) fn watched(&self, topic: &str, partition: i32) -> Option<Watch> {
         let place = self.places.get(topic, partition)?;
         let from = if place.still.at < place.older.at { place.still } else { place.older };
@@ -317,7 +320,7 @@ impl GroupSeries {
             let (Some(committed), Some(end)) = (offset.committed, offset.end) else { continue };
             let now = Mark { at, committed, end, lag: offset.lag.unwrap_or(0) };
             let place = match before.get(&offset.topic, offset.partition) {
-                // A log that ends earlier than it did is another one.
+                // If the end offset moved back, this is a different log.
                 Some(old) if old.now.end <= end => {
                     self.read += (committed - old.now.committed).max(0);
                     old.moved_to(now)
@@ -327,7 +330,7 @@ impl GroupSeries {
             self.places.push(&offset.topic, offset.partition, place);
         }
         self.unbroken_since.get_or_insert(at);
-        // Where a partition does not tell, the sum says nothing: the line goes on as it was.
+        // The sum is incomplete if a partition is unavailable, so do not let the sparkline drop.
         if group.offsets.iter().any(|o| o.untold.is_some()) {
             lag = self.points.back().map_or(lag, |(_, last)| last.lag.max(lag));
         }
@@ -397,13 +400,13 @@ mod tests {
     }
 
     #[test]
-    fn a_rate_needs_two_looks() {
+    fn rate_needs_two_polls() {
         assert_eq!(with_ends(&[(0, &[Some(5)])]).topic_in("t"), None);
         assert_eq!(with_group(&[(0, 5, 0)]).group_out("g"), None);
     }
 
     #[test]
-    fn rates_are_differences_over_the_window_or_over_two_sparse_looks() {
+    fn rate_uses_the_window_or_the_last_two_polls() {
         assert_eq!(
             with_ends(&[(0, &[Some(0)]), (1000, &[Some(500)]), (2000, &[Some(1000)])]).topic_in("t"),
             Some(500.0)
@@ -412,13 +415,13 @@ mod tests {
     }
 
     #[test]
-    fn what_was_there_before_a_partition_came_back_is_no_traffic() {
+    fn existing_records_of_a_recovered_partition_are_not_traffic() {
         let mut h = with_ends(&[(0, &[Some(10), Some(9_000)]), (1000, &[Some(20), Some(9_000)])]);
         assert_eq!(h.topic_in("t"), Some(10.0));
         h.push_ends(&topics(&[Some(30), None]), 2000);
-        assert_eq!(h.topic_in("t"), None, "one leader does not tell");
+        assert_eq!(h.topic_in("t"), None, "one leader does not respond");
         h.push_ends(&topics(&[Some(40), Some(9_000)]), 3000);
-        assert_eq!(h.topic_in("t"), None, "one look after the gap");
+        assert_eq!(h.topic_in("t"), None, "one poll after the gap");
         h.push_ends(&topics(&[Some(50), Some(9_000)]), 4000);
         assert_eq!(h.topic_in("t"), Some(10.0));
 
@@ -426,11 +429,11 @@ mod tests {
         offline[0].partitions[1].leader = None;
         h.push_ends(&offline, 5000);
         h.push_ends(&topics(&[Some(70), Some(9_000)]), 6000);
-        assert_eq!(h.topic_in("t"), Some(10.0), "nothing came to an offline partition, nor did what it had");
+        assert_eq!(h.topic_in("t"), Some(10.0), "an offline partition adds no traffic, even when it returns");
     }
 
     #[test]
-    fn sizes_are_compared_of_one_replica_only() {
+    fn sizes_are_not_compared_across_leaders() {
         let mut h = History::default();
         h.push_sizes(&topics(&[Some(100)]), 0);
         let mut moved = topics(&[Some(900)]);
@@ -440,7 +443,7 @@ mod tests {
     }
 
     #[test]
-    fn a_topic_made_anew_begins_anew() {
+    fn recreated_topic_starts_a_new_history() {
         let mut h = with_ends(&[(0, &[Some(10)]), (1000, &[Some(20)])]);
         let mut anew = topics(&[Some(5_000)]);
         anew[0].id = Uuid(7);
@@ -449,17 +452,17 @@ mod tests {
     }
 
     #[test]
-    fn commits_in_steps_are_measured_from_step_to_step() {
+    fn commit_rate_is_measured_between_commits() {
         let steps = [(0, 0, 0), (1000, 100, 0), (2000, 200, 100), (3000, 300, 100), (6000, 400, 100), (7000, 700, 600)];
-        assert_eq!(with_group(&steps[..2]).group_out("g"), None, "no commit yet, and too early to call it still");
-        assert_eq!(with_group(&steps[..4]).group_out("g"), None, "one step");
+        assert_eq!(with_group(&steps[..2]).group_out("g"), None, "no commit yet, and too early to report zero");
+        assert_eq!(with_group(&steps[..4]).group_out("g"), None, "one commit");
         assert_eq!(with_group(&steps).group_out("g"), Some(100.0));
-        assert_eq!(with_group(&[(0, 9, 1), (12_000, 9, 1)]).group_out("g"), Some(0.0), "still for long");
+        assert_eq!(with_group(&[(0, 9, 1), (12_000, 9, 1)]).group_out("g"), Some(0.0), "no commit for a long time");
         assert_eq!(with_group(&[(0, 9, 9), (1000, 9, 9)]).group_out("g"), Some(0.0), "nothing to consume");
     }
 
     #[test]
-    fn a_partition_that_is_told_again_adds_nothing_to_what_a_group_read() {
+    fn reappearing_partition_does_not_inflate_the_commit_rate() {
         let mut h = History::default();
         for (at, committed) in [(0, 100), (1000, 110), (2000, 120)] {
             h.push_groups(&group(&[(committed, 500), (7_000, 7_000)]), at);
@@ -473,7 +476,7 @@ mod tests {
     }
 
     #[test]
-    fn a_commit_that_stands_still_is_watched_since_records_wait() {
+    fn stalled_offset_is_measured_from_when_lag_appeared() {
         let still: Vec<_> = (0..100).map(|s| (s * 1000, if s < 10 { 5 } else { 9 }, 5)).collect();
         let watch = watched(&with_group(&still)).unwrap();
         assert_eq!((watch.seconds, watch.moved, watch.lag_before), (89.0, 0, 4));
@@ -490,7 +493,7 @@ mod tests {
         h.push_groups(&group(&[(1, 1)]), 10_000_000);
         assert_eq!(h.group_lags("g").len(), 1);
         h.push_groups(&[], 10_000_001);
-        assert_eq!(h.group_lags("g").len(), 1, "a group that comes back has its past");
+        assert_eq!(h.group_lags("g").len(), 1, "a briefly missing group keeps its history");
         h.push_groups(&[], 20_000_000);
         assert!(h.groups.is_empty());
     }

@@ -1,7 +1,8 @@
-//! A cluster as it is seen from outside, live: what every broker and group tells, in parts that are asked for side by side,
-//! so that who does not answer holds up nobody, and what is old is known to be. [`Picture`] takes the answers in and is pure;
-//! [`looks`] asks for them through `ops`, of any Kafka cluster. `top` and the admin daemon's page show the same picture, and
-//! so tell of an incident in the same words.
+//! Live monitoring of any Kafka cluster through its client API.
+//!
+//! The state is split into parts that are polled concurrently, so that an unresponsive broker delays nothing else and
+//! the age of each part is known. [`poller`] sends the requests through `ops`. [`Picture`] merges the responses and is
+//! pure. `top` and the admin daemon's web UI show the same [`Picture`], so they describe an incident in the same words.
 
 mod activity;
 pub mod details;

@@ -1,4 +1,4 @@
-//! Asking for parts, side by side.
+//! Polls the parts of the cluster state concurrently.
 
 use std::collections::HashMap;
 use std::future::Future;
@@ -12,40 +12,40 @@ use super::details::{Answer, Question};
 use super::parts::{Look, Looked, Part};
 use logbus_model::SortRows as _;
 
-/// How long others are waited for once somebody is known to be silent: what they wait for may be the same silence.
+/// How long to wait for other parts once a node is known to be unreachable. They may be waiting for the same node.
 const GRACE: Duration = Duration::from_millis(700);
 
-/// So much can be asked for at every interval. More costs a noticeable share of a core, here and at the brokers, and is asked for
-/// less often.
+/// Number of partitions or offsets that can be polled at every interval. Larger responses cost noticeable CPU time here
+/// and on the brokers, so they are polled less often.
 const LIGHT: usize = 10_000;
-/// What is shown does not grow old between two looks, however much it is.
+/// Maximum number of intervals between polls, so that even the largest part does not go stale.
 const SLOWEST: u32 = 4;
 
-/// Where answers come from.
+/// A source of cluster state.
 pub trait Source: Send + Sync + 'static {
-    /// Asks for one part, or says in one line why there is no answer. Parts are asked for side by side.
+    /// Fetches one part, or returns a one-line error. Called concurrently for different parts.
     fn look(&self, part: Part) -> impl Future<Output = Result<Look, String>> + Send;
 
-    /// Answers a question about one thing. Who only looks need not.
+    /// Fetches the data of a detail view. A source that only polls need not implement this.
     fn inquire(&self, _question: Question) -> impl Future<Output = Result<Answer, String>> + Send {
-        async { Err("nobody is there to ask".to_owned()) }
+        async { Err("this source does not provide details".to_owned()) }
     }
 }
 
-/// Milliseconds since the epoch.
+/// Returns the current time in milliseconds since the epoch.
 pub fn now_ms() -> i64 {
     SystemTime::UNIX_EPOCH.elapsed().map_or(0, |since| since.as_millis() as i64)
 }
 
-/// Asks for a part, for as long as it may take.
+/// Polls a part once, with the part's timeout.
 pub async fn look(source: &impl Source, part: Part) -> Looked {
     let begun = now_ms();
-    let late = || Err(format!("no answer within {}s", part.limit().as_secs()));
+    let late = || Err(format!("no response within {}s", part.limit().as_secs()));
     let answer = tokio::time::timeout(part.limit(), source.look(part)).await.unwrap_or_else(|_| late());
     Looked { part, begun, at: now_ms(), answer }
 }
 
-/// After how many intervals an answer of this size is worth another one.
+/// Returns the number of intervals to wait after a response of this size.
 fn intervals_between(look: &Look) -> u32 {
     let size = match look {
         Look::Partitions(topics) => topics.iter().map(|topic| topic.partitions.len()).sum(),
@@ -56,7 +56,7 @@ fn intervals_between(look: &Look) -> u32 {
     u32::try_from(size / LIGHT).unwrap_or(SLOWEST).clamp(1, SLOWEST)
 }
 
-/// Asks for a part again and again, in its own rhythm, until `tell` says that nobody wants to know.
+/// Polls a part repeatedly at its own interval, until `on_result` returns false.
 pub async fn look_forever(
     source: Arc<impl Source>,
     part: Part,
@@ -70,7 +70,7 @@ pub async fn look_forever(
         if !tell(looked) {
             return;
         }
-        // A changed interval counts from the same beginning; a slow cluster is never asked back to back.
+        // A changed interval counts from the same start. A slow cluster is never polled back to back.
         loop {
             let interval = part.every(*pace.borrow_and_update()) * intervals;
             let next = (begun + interval).max(tokio::time::Instant::now() + interval / 4);
@@ -82,7 +82,7 @@ pub async fn look_forever(
     }
 }
 
-/// Asks for a part as [`look_forever`] does, but only while it is the one that is `wanted`.
+/// Polls a part like [`poll_forever`], but only while it is the `wanted` part.
 pub async fn look_while_wanted(
     source: Arc<impl Source>,
     part: Part,
@@ -99,7 +99,7 @@ pub async fn look_while_wanted(
     }
 }
 
-/// Looks at all parts side by side.
+/// Polls the given parts once, concurrently.
 pub async fn look_at(source: &Arc<impl Source>, parts: Vec<Part>) -> Vec<Looked> {
     let (silence, silent) = watch::channel(false);
     let mut asked = JoinSet::new();
@@ -114,20 +114,20 @@ pub async fn look_at(source: &Arc<impl Source>, parts: Vec<Part>) -> Vec<Looked>
             };
             tokio::select! {
                 looked = look(&*source, part) => looked,
-                () = given_up => Looked { part, begun, at: now_ms(), answer: Err("no answer yet".to_owned()) },
+                () = given_up => Looked { part, begun, at: now_ms(), answer: Err("no response yet".to_owned()) },
             }
         });
     }
     let mut all = Vec::new();
     while let Some(looked) = asked.join_next().await {
-        // A look that panicked is this process's own fault, and ends it.
+        // A panic in a poll is a bug in this process, so propagate it.
         let looked = looked.unwrap_or_else(|e| std::panic::resume_unwind(e.into_panic()));
         if looked.tells_of_silence() {
             silence.send_replace(true);
         }
         all.push(looked);
     }
-    // What a part adds to must be there before it.
+    // Sort so that each part is applied after the parts that it extends.
     all.sort_rows_by_key(|looked| looked.part);
     all
 }
@@ -139,7 +139,7 @@ mod tests {
     use super::*;
     use crate::parts::Brokers;
 
-    /// Tells at once that there is no controller, and nothing else ever.
+    /// A source that reports a missing controller immediately and hangs on every other part.
     struct Hangs;
 
     impl Source for Hangs {
@@ -152,16 +152,16 @@ mod tests {
     }
 
     #[test]
-    fn much_is_asked_for_less_often_and_never_seldom() {
+    fn large_responses_are_polled_less_often_up_to_a_limit() {
         let ends = |count: i32| Look::Ends([("t".to_owned(), (0..count).map(|index| (index, 0)).collect())].into());
         assert_eq!([0, 19_999, 20_000, 400_000].map(|count| intervals_between(&ends(count))), [1, 1, 2, SLOWEST]);
         assert_eq!(intervals_between(&Look::Brokers(Brokers::default())), 1);
     }
 
     #[tokio::test]
-    async fn what_hangs_is_given_up_once_somebody_is_known_to_be_silent() {
+    async fn abandons_hanging_polls_once_a_node_is_unreachable() {
         let looked = look_at(&Arc::new(Hangs), Part::ALL.to_vec()).await;
-        let given_up = looked.iter().filter(|looked| looked.answer.as_ref().is_err_and(|why| why == "no answer yet"));
+        let given_up = looked.iter().filter(|looked| looked.answer.as_ref().is_err_and(|why| why == "no response yet"));
         assert_eq!(given_up.count(), Part::ALL.len() - 1);
     }
 }

@@ -1,4 +1,4 @@
-//! What is known with one more answer in it. Each part replaces what it told before and keeps what others tell.
+//! Merges a poll response into the snapshot. Each part replaces its own data and keeps that of the other parts.
 
 use std::collections::{BTreeSet, HashMap};
 
@@ -6,7 +6,7 @@ use super::parts::{Brokers, ByPartition, Groups, Look, Node, Sizes};
 use super::samples::{BrokerSample, BrokerStatus, GroupOffset, GroupSample, Since, Snapshot, TopicSample, Waiting};
 use logbus_model::SortRows as _;
 
-/// What was there before, where somebody may want to tell of the difference.
+/// The data that a response replaced, used to derive events.
 #[derive(Debug)]
 pub(super) enum Before {
     Brokers { brokers: Vec<BrokerSample>, controller: Option<i32>, was_led: bool },
@@ -16,7 +16,7 @@ pub(super) enum Before {
 }
 
 impl Snapshot {
-    /// Takes in an answer to what was asked at `begun`.
+    /// Merges the response to a request that was sent at `begun`.
     pub(super) fn take(&mut self, look: Look, begun: i64) -> Before {
         match look {
             Look::Brokers(brokers) => return self.take_brokers(brokers, begun),
@@ -34,7 +34,7 @@ impl Snapshot {
                 self.topics.iter_mut().for_each(|topic| topic.min_isr = min_isr.get(&topic.name).copied());
             }
             Look::Moves(mut moves) => {
-                // A broker that tells nothing this time has what it had.
+                // Keep the previous progress of a broker that did not respond this time.
                 self.moves.iter().for_each(|before| moves.remember(before));
                 self.moves = Some(moves);
             }
@@ -73,7 +73,7 @@ impl Snapshot {
         Before::Brokers { brokers, controller, was_led }
     }
 
-    /// Brokers older than KIP-1073 do not list those that are out; replicas still name them.
+    /// Adds brokers that appear only in replica lists. Brokers older than KIP-1073 do not list fenced brokers.
     fn add_unlisted(&mut self, before: &[BrokerSample], begun: i64) {
         let listed: BTreeSet<i32> = self.brokers.iter().map(|b| b.id).collect();
         let replicas = self.topics.iter().flat_map(|t| &t.partitions).flat_map(|p| &p.replicas);
@@ -96,7 +96,7 @@ impl Snapshot {
             topic.min_isr = old.min_isr;
             for (p, q) in topic.partitions.iter_mut().zip(&old.partitions).filter(|(p, q)| p.index == q.index) {
                 (p.start, p.end) = (q.start, q.end);
-                // Another leader has a replica of its own size.
+                // The replica of a new leader may have a different size.
                 p.size = q.size.filter(|_| p.leader == q.leader);
             }
         }
@@ -121,7 +121,7 @@ impl Snapshot {
         for group in &mut groups {
             let old = find_group(&before, &group.id);
             match group.untold.take() {
-                // Its name is all that is told: what was known is the best there is.
+                // Only the group's name was returned, so keep its last known state.
                 Some(since) => {
                     let why = untold(old, since.why);
                     if let Some(old) = old {
@@ -141,7 +141,7 @@ impl Snapshot {
             let is_told = |id: i32| told.told_by.contains(&id);
             let Some(coordinator) = old.coordinator.filter(|id| !is_told(*id)) else { continue };
             if find_group(&groups, &old.id).is_none() {
-                let why = untold(Some(old), format!("broker {coordinator}, its coordinator, does not answer"));
+                let why = untold(Some(old), format!("its coordinator, broker {coordinator}, is unreachable"));
                 let at = groups.partition_point(|g| g.id < old.id);
                 groups.insert(at, GroupSample { untold: why, ..old.clone() });
             }
@@ -155,7 +155,7 @@ impl Snapshot {
             let told = told.get(&group.id);
             for offset in &mut group.offsets {
                 let waiting = told.and_then(|told| told.get(&offset.topic)?.get(&offset.partition)).cloned();
-                // Not every record is read each time; a record's timestamp stays what it was.
+                // Not every record is fetched on each poll. Keep the known timestamp, which cannot change.
                 let is_so_still = |old: &Waiting| offset.committed == Some(old.committed) && old.written.is_some();
                 let before = offset.waiting.take().filter(is_so_still);
                 offset.waiting = waiting.or(before);
@@ -183,7 +183,7 @@ impl Snapshot {
     }
 }
 
-/// Topics, groups and offsets are in the order of their names.
+/// Finds a topic by binary search. Topics, groups and offsets are sorted by name.
 pub(super) fn find_topic<'a>(topics: &'a [TopicSample], name: &str) -> Option<&'a TopicSample> {
     topics.binary_search_by(|t| t.name.as_str().cmp(name)).ok().map(|at| &topics[at])
 }
@@ -203,7 +203,7 @@ mod tests {
     use super::*;
 
     fn node(id: i32, standing: BrokerStatus) -> Node {
-        Node { id, standing, why: "no answer".into(), ..Node::default() }
+        Node { id, standing, why: "no response".into(), ..Node::default() }
     }
 
     fn brokers(nodes: Vec<Node>) -> Look {
@@ -221,7 +221,7 @@ mod tests {
     }
 
     #[test]
-    fn a_broker_is_out_since_the_first_look_that_missed_it_whatever_it_is_called_then() {
+    fn broker_outage_keeps_its_start_time_when_the_status_changes() {
         let mut s = Snapshot::default();
         s.take(brokers(vec![node(1, BrokerStatus::Serves)]), 1);
         s.take(brokers(vec![node(1, BrokerStatus::Silent)]), 2);
@@ -232,7 +232,7 @@ mod tests {
     }
 
     #[test]
-    fn a_broker_that_only_replicas_name_is_out() {
+    fn broker_named_only_by_replicas_is_fenced() {
         let mut s = Snapshot::default();
         s.take(topic(1, 1), 1);
         s.take(brokers(vec![node(1, BrokerStatus::Serves)]), 2);
@@ -240,7 +240,7 @@ mod tests {
     }
 
     #[test]
-    fn a_topic_made_anew_inherits_nothing_and_another_leader_has_another_size() {
+    fn recreated_topic_drops_old_data_and_new_leader_drops_the_size() {
         let mut s = Snapshot::default();
         s.take(topic(1, 1), 1);
         (s.topics[0].partitions[0].end, s.topics[0].partitions[0].size) = (Some(9), Some(90));
@@ -251,7 +251,7 @@ mod tests {
     }
 
     #[test]
-    fn a_group_whose_coordinator_is_silent_stays_as_it_was_and_says_since_when() {
+    fn group_with_unreachable_coordinator_keeps_its_last_state() {
         let mut s = Snapshot::default();
         let all = vec![told("a", 1), told("b", 2), told("c", 1)];
         s.take(Look::Groups(Groups { groups: all, told_by: vec![1, 2], gaps: vec![] }), 1);
@@ -259,7 +259,7 @@ mod tests {
         s.take(Look::Groups(one.clone()), 2);
         s.take(Look::Groups(one), 3);
         let shown: Vec<_> = s.groups.iter().map(|g| (g.id.as_str(), g.untold.as_ref().map(|u| u.at))).collect();
-        assert_eq!(shown, [("b", Some(2)), ("c", None)], "a is gone: its coordinator would have named it");
+        assert_eq!(shown, [("b", Some(2)), ("c", None)], "a is gone: its coordinator would have listed it");
         let bare = GroupSample { untold: Some(Since::default()), members: 0, ..told("c", 1) };
         s.take(Look::Groups(Groups { groups: vec![bare], told_by: vec![1, 2], gaps: vec![] }), 4);
         assert_eq!((s.groups.len(), s.groups[0].members), (1, 3));

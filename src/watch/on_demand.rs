@@ -1,4 +1,4 @@
-//! Rows of what is asked for only while somebody looks at it: moves, the quorum, open transactions; and of what happened.
+//! Rows for the parts that are polled on demand (reassignments, the quorum and open transactions), and for events.
 
 use std::collections::HashMap;
 
@@ -10,56 +10,56 @@ use logbus_ops::quorum::Replica;
 use logbus_ops::reassign::progress::PartitionProgress;
 use logbus_ops::transactions::Described;
 
-/// A replica of the metadata log that fetched nothing for so long does not follow.
+/// A replica of the metadata log that has not fetched for this long is not following the leader.
 const FOLLOWS_WITHIN_MS: i64 = 10_000;
 
-/// A partition on its way.
+/// A partition being reassigned.
 #[derive(Clone, Debug)]
 pub struct MoveRow {
-    /// How far it is.
+    /// The progress.
     pub progress: PartitionProgress,
-    /// Bytes a second that its new replicas get.
+    /// Bytes per second copied to its new replicas.
     pub rate: Option<f64>,
-    /// When it is there at this rate.
+    /// Time left at this rate.
     pub left_ms: Option<u64>,
 }
 
 /// A replica of the metadata log.
 #[derive(Clone, Debug)]
 pub struct QuorumRow {
-    /// What the leader says of it.
+    /// The replica's state, as the leader reports it.
     pub replica: Replica,
     /// `leader`, `voter` or `observer`.
     pub role: &'static str,
-    /// Records that it is behind.
+    /// Lag behind the leader, in records.
     pub lag: u64,
-    /// For how long it has fetched nothing, by the leader's clock.
+    /// Time since its last fetch, by the leader's clock.
     pub silent_ms: Option<u64>,
-    /// For how long it has not had all that the leader has.
+    /// Time since it was last caught up with the leader.
     pub behind_ms: Option<u64>,
-    /// Where it listens, where that is told.
+    /// Its endpoints, if reported.
     pub address: Option<String>,
-    /// Whether it follows.
+    /// Whether it is following the leader.
     pub is_current: bool,
 }
 
 /// An open transaction.
 #[derive(Clone, Debug)]
 pub struct TransactionRow {
-    /// What its coordinator says of it.
+    /// The coordinator's description.
     pub described: Described,
-    /// For how long it has been open.
+    /// Time since it started.
     pub open_ms: Option<u64>,
-    /// When its coordinator aborts it; below 0 when it should have.
+    /// Time until the coordinator aborts it. Negative if the abort is overdue.
     pub left_ms: Option<i64>,
 }
 
-/// Something that happened.
+/// An event.
 #[derive(Clone, Debug)]
 pub struct IncidentRow {
-    /// What, and when.
+    /// The event and its time.
     pub incident: Incident,
-    /// How many of the same words and time are older.
+    /// Number of earlier events with the same text and time.
     nth: usize,
 }
 
@@ -102,7 +102,7 @@ impl Row for IncidentRow {
     }
 }
 
-/// What moves, by topic and partition.
+/// Returns the reassignments, sorted by topic and partition.
 pub fn moves(picture: &Picture) -> Vec<MoveRow> {
     let row = |p: &PartitionProgress| {
         let rate = picture.history.moved_of(&p.topic, p.partition);
@@ -113,10 +113,10 @@ pub fn moves(picture: &Picture) -> Vec<MoveRow> {
     picture.snapshot.moves.iter().flat_map(|moves| &moves.partitions).map(row).collect()
 }
 
-/// The replicas of the metadata log: leader, voters, observers.
+/// Returns the replicas of the metadata log: the leader, then voters, then observers.
 pub fn quorum(picture: &Picture) -> Vec<QuorumRow> {
     let Some(quorum) = &picture.snapshot.quorum else { return Vec::new() };
-    // The leader's own times are those of its answer.
+    // The leader's own last fetch time is the time of its response.
     let now = quorum.leader().and_then(|leader| leader.last_fetch);
     let since = |then: Option<i64>| now.zip(then).map(|(now, then)| u64::try_from(now - then).unwrap_or(0));
     let row = |replica: &Replica, role| QuorumRow {
@@ -125,7 +125,7 @@ pub fn quorum(picture: &Picture) -> Vec<QuorumRow> {
         silent_ms: since(replica.last_fetch),
         behind_ms: since(replica.last_caught_up),
         address: quorum.nodes.iter().find(|node| node.id == replica.id).map(|node| node.endpoints.join(",")),
-        // Older leaders give no times.
+        // Older leaders do not report times.
         is_current: now.is_none() && quorum.is_led() || quorum.is_current(replica, FOLLOWS_WITHIN_MS),
         replica: replica.clone(),
     };
@@ -136,7 +136,7 @@ pub fn quorum(picture: &Picture) -> Vec<QuorumRow> {
     rows
 }
 
-/// Open transactions, by transactional id.
+/// Returns the open transactions, sorted by transactional ID.
 pub fn transactions(picture: &Picture) -> Vec<TransactionRow> {
     let row = |t: &Described| {
         let open = t.started_ms.map(|started| picture.now - started);
@@ -146,7 +146,7 @@ pub fn transactions(picture: &Picture) -> Vec<TransactionRow> {
     picture.snapshot.transactions.iter().flatten().map(row).collect()
 }
 
-/// What happened, newest first.
+/// Returns the events, newest first.
 pub fn incidents(picture: &Picture) -> Vec<IncidentRow> {
     let mut seen: HashMap<(i64, &str), usize> = HashMap::new();
     let mut rows = Vec::with_capacity(picture.incidents.len());
@@ -181,7 +181,7 @@ mod tests {
     }
 
     #[test]
-    fn a_move_has_a_rate_and_an_end_from_its_second_look_on() {
+    fn reassignment_has_a_rate_and_time_left_after_two_polls() {
         let mut picture = Picture::default();
         moving(&mut picture, 1_000, 100);
         assert_eq!((moves(&picture)[0].rate, moves(&picture)[0].left_ms), (None, None));
@@ -211,7 +211,7 @@ mod tests {
     }
 
     #[test]
-    fn events_of_the_same_words_and_time_are_told_apart() {
+    fn identical_events_have_distinct_keys() {
         let mut picture = Picture::default();
         for _ in 0..2 {
             picture.note(Incident { at: 5, text: "broker 3 is fenced".into(), bad: true });

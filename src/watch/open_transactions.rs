@@ -1,4 +1,4 @@
-//! Which transactions are open, and since when: asked of every coordinator, and then of each transactional id.
+//! Finds open transactions: lists them on every coordinator, then describes each one.
 
 use tokio::task::JoinSet;
 
@@ -8,9 +8,9 @@ use logbus_model::{ErrorCode, SortRows as _};
 use logbus_ops::Result;
 use logbus_ops::transactions::{self, ListFilter};
 
-/// The states of those that keep readers of committed records waiting.
+/// The transaction states that block `read_committed` consumers.
 const OPEN: [&str; 3] = ["Ongoing", "PrepareCommit", "PrepareAbort"];
-/// So many are described; who has more open has another trouble than one of them.
+/// Maximum number of transactions to describe. With more than this open, no single one is the problem.
 const MOST: usize = 200;
 
 pub(super) async fn look(cluster: &Cluster) -> Result<Transactions> {
@@ -30,7 +30,7 @@ pub(super) async fn look(cluster: &Cluster) -> Result<Transactions> {
     for (answer, id) in asked.join_all().await {
         match answer {
             Ok(described) if OPEN.contains(&described.state.as_str()) => found.open.push(described),
-            // It has ended since it was listed.
+            // The transaction ended after it was listed.
             Ok(_) => {}
             Err(why) if why.code() == Some(ErrorCode::TransactionalIdNotFound) => {}
             Err(why) => found.gaps.push(Gap { broker: None, text: format!("details of transaction {id}: {why}") }),

@@ -1,5 +1,5 @@
-//! How a partition is, on the word of those who answer: a replica on a broker that does not is no replica in sync, whatever
-//! metadata says, and nothing is in sync on the word of brokers that have lost their controller.
+//! Classifies partitions. A replica on an unavailable broker is out of sync, whatever the metadata says. No partition
+//! counts as healthy while the brokers have no controller.
 
 use std::collections::BTreeSet;
 
@@ -8,28 +8,28 @@ use super::picture::Picture;
 use super::samples::{BrokerStatus, PartitionSample, Snapshot};
 use logbus_ops::in_sync;
 
-/// How a partition is, worst last.
+/// The state of a partition, from best to worst.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub enum State {
     /// All replicas are in sync.
     #[default]
     Ok,
-    /// A move makes replicas.
+    /// A reassignment is adding replicas.
     Moving,
-    /// Nobody vouches for what metadata says.
+    /// The metadata may be stale.
     NotKnown,
     /// A replica is out of sync.
     UnderReplicated,
-    /// Too few are in sync for acks=all.
+    /// Too few replicas are in sync for `acks=all`.
     UnderMinIsr,
-    /// Its leader does not answer.
+    /// The leader is unreachable.
     Unanswered,
-    /// It has no leader.
+    /// There is no leader.
     Offline,
 }
 
 impl State {
-    /// In a few words.
+    /// Returns the label, which is also the value in JSON output.
     pub const fn text(self) -> &'static str {
         match self {
             State::Ok => "ok",
@@ -43,17 +43,17 @@ impl State {
     }
 }
 
-/// Whose word counts.
+/// The facts that decide how far the metadata can be trusted.
 #[derive(Clone, Debug, Default)]
 pub struct Trust {
-    /// Brokers that do not serve.
+    /// Brokers that are unreachable or fenced.
     pub away: BTreeSet<i32>,
-    /// Whether an active controller stands behind what metadata says, and both are of now.
+    /// Whether a controller is active, and both the broker list and the partition metadata are fresh.
     pub is_vouched: bool,
 }
 
 impl Trust {
-    /// Judges who counts now.
+    /// Derives these facts from the current cluster state.
     pub fn of(picture: &Picture) -> Trust {
         let is_fresh = |part| picture.seen.failing(part).is_none() && picture.is_fresh(part);
         let Snapshot { brokers, leaderless, .. } = &picture.snapshot;
@@ -71,16 +71,16 @@ impl Trust {
         p.isr.iter().filter(|id| !self.away.contains(id)).count()
     }
 
-    /// Replicas that should be in sync and are not.
+    /// Returns the replicas that should be in sync but are not.
     pub fn out(&self, p: &PartitionSample) -> Vec<i32> {
-        // Of tens of thousands, nearly all are whole.
+        // Fast path: nearly all of tens of thousands of partitions are fully in sync.
         if self.away.is_empty() && p.leader.is_some() && p.isr.len() == p.replicas.len() {
             return Vec::new();
         }
         in_sync::out_of_sync(&p.replicas, &self.in_sync(p), p.leader, &p.made)
     }
 
-    /// How a partition is.
+    /// Returns the state of a partition.
     pub fn state(&self, p: &PartitionSample, min_isr: Option<usize>) -> State {
         let Some(leader) = p.leader else { return State::Offline };
         if self.away.contains(&leader) {
@@ -112,7 +112,7 @@ mod tests {
     }
 
     #[test]
-    fn a_partition_with_fewer_replicas_than_min_isr_is_judged_by_its_replicas() {
+    fn min_isr_is_capped_at_the_replica_count() {
         let well = trust(&[], true);
         assert_eq!(well.state(&partition(Some(1), &[1], &[1]), Some(2)), State::Ok);
         assert_eq!(well.state(&partition(Some(1), &[1, 2, 3], &[1]), Some(2)), State::UnderMinIsr);
@@ -120,14 +120,14 @@ mod tests {
     }
 
     #[test]
-    fn a_replica_that_a_move_makes_is_not_missing() {
+    fn adding_replica_is_not_out_of_sync() {
         let moving = PartitionSample { made: vec![4], ..partition(Some(1), &[1, 2, 4], &[1, 2]) };
         assert_eq!(trust(&[], true).state(&moving, None), State::Moving);
         assert_eq!(trust(&[], true).out(&moving), Vec::<i32>::new());
     }
 
     #[test]
-    fn old_word_of_metadata_puts_nothing_in_sync() {
+    fn stale_metadata_is_never_healthy() {
         let listed_as_well = partition(Some(1), &[1, 2, 3], &[1, 2, 3]);
         assert_eq!(trust(&[], false).state(&listed_as_well, None), State::NotKnown);
         assert_eq!(trust(&[3], false).state(&listed_as_well, None), State::UnderReplicated);

@@ -1,5 +1,5 @@
-//! The parts that a screen is made of. Each is asked for by itself, in its own rhythm and with its own limit, so that one
-//! that does not answer holds up no other; and each is known to be as old as its last answer.
+//! The parts of the cluster state. Each is polled separately, with its own interval and timeout, so that a slow part
+//! delays no other. The age of a part is the age of its last response.
 
 use std::collections::{BTreeMap, HashMap};
 use std::time::Duration;
@@ -11,25 +11,25 @@ use logbus_ops::quorum::Quorum;
 use logbus_ops::reassign::progress::Progress;
 use logbus_ops::transactions::Described;
 
-/// What is asked for by itself.
+/// A part of the cluster state that is polled separately.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Part {
-    /// Who serves, and whether a controller is active.
+    /// Broker status, and whether a controller is active.
     Brokers,
     /// Topics, leaders, replicas.
     Partitions,
-    /// Where logs end.
+    /// End offsets.
     Ends,
-    /// Groups and where they stand.
+    /// Groups and their committed offsets.
     Groups,
-    /// When the next records of groups were written: reading them may take a fetch.
+    /// Timestamps of the next unconsumed records, which may need a fetch.
     Waiting,
-    /// Sizes, disks and first offsets: they move with segments, not with records.
+    /// Sizes, disks and start offsets. These change with segments, not with records.
     Sizes,
-    /// `min.insync.replicas`: changed by hand.
+    /// `min.insync.replicas`, which only an operator changes.
     Settings,
-    /// Replicas on their way to other brokers.
+    /// Reassignments in progress.
     Moves,
     /// The quorum of the metadata log.
     Quorum,
@@ -38,23 +38,23 @@ pub enum Part {
 }
 
 impl Part {
-    /// What every picture is made of.
+    /// The parts that are always polled.
     pub const ALL: [Part; 7] =
         [Part::Brokers, Part::Partitions, Part::Ends, Part::Groups, Part::Waiting, Part::Sizes, Part::Settings];
-    /// What is asked for only while somebody looks at it.
+    /// The parts that are polled only while they are on screen.
     pub const ON_DEMAND: [Part; 3] = [Part::Moves, Part::Quorum, Part::Transactions];
 
-    /// How often it is asked for, where a person wants to see something new at each `interval`.
+    /// Returns the poll interval of this part, given the refresh `interval` that the user chose.
     pub fn every(self, interval: Duration) -> Duration {
         match self {
-            // Who is gone is to be told within two seconds.
+            // A lost broker must be reported within two seconds.
             Part::Brokers => interval / 2,
             Part::Partitions | Part::Ends | Part::Groups | Part::Moves | Part::Quorum => interval,
             Part::Waiting | Part::Sizes | Part::Settings | Part::Transactions => interval.max(Duration::from_secs(5)),
         }
     }
 
-    /// How long an answer is waited for: slow brokers have their time, and the screen says meanwhile how old it is.
+    /// Returns the poll timeout. It is generous to slow brokers, and the screen shows the age of the data meanwhile.
     pub const fn limit(self) -> Duration {
         Duration::from_secs(match self {
             Part::Brokers => 10,
@@ -63,7 +63,7 @@ impl Part {
         })
     }
 
-    /// What it is called where it is missing.
+    /// Returns the name used in warnings about missing data.
     pub const fn name(self) -> &'static str {
         match self {
             Part::Brokers => "brokers",
@@ -72,37 +72,37 @@ impl Part {
             Part::Groups => "groups",
             Part::Waiting => "lag times",
             Part::Sizes => "sizes",
-            Part::Settings => "settings",
-            Part::Moves => "moves",
+            Part::Settings => "configs",
+            Part::Moves => "reassignments",
             Part::Quorum => "quorum",
             Part::Transactions => "transactions",
         }
     }
 
-    /// After how many milliseconds without an answer what is shown of it is old.
+    /// Returns the age at which this part's data is stale.
     fn keeps_ms(self, interval: Duration) -> i64 {
         (self.every(interval).as_millis() as i64 * 3).max(5_000)
     }
 }
 
-/// Something of each partition, by topic and index.
+/// A value per partition, by topic and index.
 pub type ByPartition<T> = HashMap<String, HashMap<i32, T>>;
 
-/// What came of asking for a part.
+/// The result of polling one part.
 #[derive(Clone, Debug)]
 pub struct Looked {
-    /// What was asked for.
+    /// The part that was polled.
     pub part: Part,
-    /// When it was asked for, in milliseconds since the epoch.
+    /// Start of the poll, in milliseconds since the epoch.
     pub begun: i64,
-    /// When the answer was there.
+    /// End of the poll.
     pub at: i64,
-    /// The answer, or in one line why there is none.
+    /// The data, or a one-line error.
     pub answer: Result<Look, String>,
 }
 
 impl Looked {
-    /// Whether it says that a broker or the controller does not answer.
+    /// Returns whether the result shows an unreachable broker or controller.
     pub fn tells_of_silence(&self) -> bool {
         match &self.answer {
             Ok(Look::Brokers(told)) => {
@@ -114,54 +114,54 @@ impl Looked {
     }
 }
 
-/// The answer to a part.
+/// The data of one part.
 #[derive(Clone, Debug)]
 pub enum Look {
-    /// To [`Part::Brokers`].
+    /// Data of [`Part::Brokers`].
     Brokers(Brokers),
-    /// To [`Part::Partitions`]: by name, without what other parts tell.
+    /// Data of [`Part::Partitions`], sorted by name and without the fields that other parts fill in.
     Partitions(Vec<TopicSample>),
-    /// To [`Part::Ends`]: the high watermarks that could be had.
+    /// Data of [`Part::Ends`]: the available high watermarks.
     Ends(ByPartition<i64>),
-    /// To [`Part::Groups`].
+    /// Data of [`Part::Groups`].
     Groups(Groups),
-    /// To [`Part::Waiting`], by group.
+    /// Data of [`Part::Waiting`], by group.
     Waiting(HashMap<String, ByPartition<Waiting>>),
-    /// To [`Part::Sizes`].
+    /// Data of [`Part::Sizes`].
     Sizes(Sizes),
-    /// To [`Part::Settings`]: `min.insync.replicas` by topic, where it may be read.
+    /// Data of [`Part::Settings`]: `min.insync.replicas` of each topic whose configs may be read.
     Settings(HashMap<String, usize>),
-    /// To [`Part::Moves`].
+    /// Data of [`Part::Moves`].
     Moves(Progress),
-    /// To [`Part::Quorum`].
+    /// Data of [`Part::Quorum`].
     Quorum(Quorum),
-    /// To [`Part::Transactions`].
+    /// Data of [`Part::Transactions`].
     Transactions(Transactions),
 }
 
-/// Transactions that are open.
+/// Open transactions.
 #[derive(Clone, Debug, Default)]
 pub struct Transactions {
-    /// By transactional id.
+    /// The transactions, sorted by transactional ID.
     pub open: Vec<Described>,
-    /// What is missing.
+    /// Data that could not be fetched.
     pub gaps: Vec<Gap>,
 }
 
-/// Who serves.
+/// The status of the brokers and the controller.
 #[derive(Clone, Debug, Default)]
 pub struct Brokers {
-    /// The cluster's id, or empty where it has none.
+    /// The cluster ID, or empty if there is none.
     pub cluster_id: String,
-    /// The active controller, where the cluster says which it is.
+    /// The active controller, if the cluster reports it.
     pub controller: Option<i32>,
-    /// Why no controller is taken to be active.
+    /// The reason why no controller is considered active.
     pub leaderless: Option<String>,
     /// Every registered broker, by id.
     pub nodes: Vec<Node>,
 }
 
-/// A broker as the cluster lists it, and whether it answers.
+/// A registered broker and its status.
 #[derive(Clone, Debug, Default)]
 pub struct Node {
     /// `node.id`.
@@ -170,61 +170,61 @@ pub struct Node {
     pub endpoint: String,
     /// `broker.rack`.
     pub rack: Option<String>,
-    /// Whether it serves.
+    /// The status.
     pub standing: BrokerStatus,
-    /// What came instead of an answer.
+    /// The error, if the broker is unreachable.
     pub why: String,
 }
 
-/// Groups that were told of.
+/// The groups that the brokers listed.
 #[derive(Clone, Debug, Default)]
 pub struct Groups {
-    /// By id; with [`GroupSample::untold`] where there is no more than the name.
+    /// The groups, sorted by ID. [`GroupSample::untold`] is set if only the name is known.
     pub groups: Vec<GroupSample>,
-    /// Brokers that told which groups they coordinate: a group of another one is not gone because nobody names it.
+    /// Brokers that listed their groups. An unlisted group counts as deleted only if its coordinator is among them.
     pub told_by: Vec<i32>,
-    /// What is missing.
+    /// Data that could not be fetched.
     pub gaps: Vec<Gap>,
 }
 
-/// What disks and logs look like.
+/// Log sizes and disk usage.
 #[derive(Clone, Debug, Default)]
 pub struct Sizes {
     /// Bytes of each replica, by broker.
     pub replicas: ByPartition<Vec<(i32, u64)>>,
-    /// First offsets.
+    /// Log start offsets.
     pub starts: ByPartition<i64>,
     /// Disks by broker.
     pub disks: HashMap<i32, Disk>,
-    /// What is missing.
+    /// Data that could not be fetched.
     pub gaps: Vec<Gap>,
 }
 
 /// The disks under a broker's log directories.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Disk {
-    /// Bytes of its logs.
+    /// Total size of the broker's logs.
     pub logs: u64,
-    /// Total bytes, where it says so.
+    /// Total bytes, if reported.
     pub total: Option<u64>,
-    /// Usable bytes, where it says so.
+    /// Usable bytes, if reported.
     pub free: Option<u64>,
-    /// The fullest of them in percent, where it is full.
+    /// Usage of the fullest disk in percent, if it counts as full.
     pub full: Option<u8>,
-    /// Log directories that went offline.
+    /// Number of offline log directories.
     pub failed_dirs: usize,
 }
 
-/// What could not be had, and why: shown, so that a missing number is not taken for a zero.
+/// Data that could not be fetched, and why. It is shown so that a missing number is not mistaken for zero.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Gap {
-    /// The broker that did not tell, where it was one.
+    /// The broker that failed to respond, if any.
     pub broker: Option<i32>,
-    /// In one line.
+    /// A one-line description, which is shown after the word "missing".
     pub text: String,
 }
 
-/// When each part was answered last.
+/// The last success and the current failure of each part.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(transparent)]
 pub struct Seen(BTreeMap<Part, Answers>);
@@ -233,13 +233,13 @@ pub struct Seen(BTreeMap<Part, Answers>);
 #[serde(default)]
 struct Answers {
     last: Option<i64>,
-    /// Since when it is asked for in vain.
+    /// Start and reason of the current run of failed polls.
     failing: Option<Since>,
     gaps: Vec<Gap>,
 }
 
 impl Seen {
-    /// Notes what came of a look.
+    /// Records the result of a poll.
     pub fn note(&mut self, looked: &Looked) {
         let known = self.0.entry(looked.part).or_default();
         match &looked.answer {
@@ -260,35 +260,35 @@ impl Seen {
         }
     }
 
-    /// When a part was answered last.
+    /// Returns the time of a part's last successful poll.
     pub fn last(&self, part: Part) -> Option<i64> {
         self.0.get(&part)?.last
     }
 
-    /// Whether what is shown of a part is of now.
+    /// Returns whether a part's data is fresh.
     pub fn is_fresh(&self, part: Part, now: i64, interval: Duration) -> bool {
         self.last(part).is_some_and(|at| now - at <= part.keeps_ms(interval))
     }
 
-    /// Since when a part is asked for in vain, and why.
+    /// Returns since when and why the polls of a part have failed.
     pub fn failing(&self, part: Part) -> Option<&Since> {
         self.0.get(&part)?.failing.as_ref()
     }
 
-    /// Since when nobody answers: who serves is asked for in vain, and so is what any broker could tell. Other parts may
-    /// have nobody to ask, and are answered then.
+    /// Returns since when the whole cluster has been unreachable: the broker poll fails, and neither partitions nor
+    /// groups have been fetched since. Other parts do not count, because they succeed if they have no broker to query.
     pub fn deaf(&self) -> Option<&Since> {
         let since = self.failing(Part::Brokers)?;
         let is_told = |part| self.last(part).is_some_and(|last| last >= since.at);
         (!is_told(Part::Partitions) && !is_told(Part::Groups)).then_some(since)
     }
 
-    /// What the last answers lacked that every picture is made of.
+    /// Returns the gaps in the last responses of the parts that are always polled.
     pub fn gaps(&self) -> impl Iterator<Item = &Gap> {
         Part::ALL.into_iter().flat_map(|part| self.gaps_of(part))
     }
 
-    /// What the last answer to a part lacked.
+    /// Returns the gaps in the last response of a part.
     pub fn gaps_of(&self, part: Part) -> &[Gap] {
         self.0.get(&part).map_or(&[], |known| &known.gaps)
     }
@@ -305,34 +305,34 @@ mod tests {
     }
 
     #[test]
-    fn a_part_is_as_old_as_its_last_answer_whoever_else_answers() {
+    fn freshness_is_tracked_per_part() {
         let mut seen = Seen::default();
-        assert!(!seen.is_fresh(Part::Ends, 0, SECOND), "never answered is not fresh");
+        assert!(!seen.is_fresh(Part::Ends, 0, SECOND), "a part without a response is not fresh");
         seen.note(&looked(1_000, Ok(Look::Ends(HashMap::new()))));
         assert!(seen.is_fresh(Part::Ends, 3_000, SECOND));
         assert!(!seen.is_fresh(Part::Ends, 9_000, SECOND));
-        assert!(seen.is_fresh(Part::Ends, 9_000, SECOND * 10), "nobody asked for more");
+        assert!(seen.is_fresh(Part::Ends, 9_000, SECOND * 10), "a longer interval keeps data fresh for longer");
         assert!(!seen.is_fresh(Part::Groups, 3_000, SECOND));
     }
 
     #[test]
-    fn a_part_fails_since_the_first_look_in_vain_for_the_latest_reason() {
+    fn failure_keeps_the_first_time_and_the_latest_reason() {
         let mut seen = Seen::default();
         seen.note(&looked(1_010, Err("refused".into())));
-        seen.note(&looked(2_010, Err("no answer".into())));
-        assert_eq!(seen.failing(Part::Ends), Some(&Since { at: 1_000, or_before: true, why: "no answer".into() }));
+        seen.note(&looked(2_010, Err("no response".into())));
+        assert_eq!(seen.failing(Part::Ends), Some(&Since { at: 1_000, or_before: true, why: "no response".into() }));
         seen.note(&looked(3_010, Ok(Look::Ends(HashMap::new()))));
         assert_eq!(seen.failing(Part::Ends), None);
     }
 
     #[test]
-    fn nobody_answers_only_while_no_part_is_answered() {
+    fn cluster_is_unreachable_only_while_no_part_succeeds() {
         let mut seen = Seen::default();
         let partitions = |at| Looked { part: Part::Partitions, ..looked(at, Ok(Look::Partitions(Vec::new()))) };
         seen.note(&partitions(1_010));
         seen.note(&Looked { part: Part::Brokers, begun: 2_000, at: 12_000, answer: Err("late".into()) });
         assert!(seen.deaf().is_some());
         seen.note(&partitions(3_010));
-        assert_eq!(seen.deaf(), None, "one look took too long, and others are answered");
+        assert_eq!(seen.deaf(), None, "one poll timed out, but others succeed");
     }
 }

@@ -1,5 +1,5 @@
-//! What is known of a cluster now, and what the last minutes add up to. One answer after another goes in; what any face
-//! shows of it comes out in the same words.
+//! The current state and recent history of a cluster. Poll results go in one at a time, and every frontend reads the
+//! same state and messages.
 
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -9,20 +9,20 @@ use super::history::History;
 use super::parts::{Looked, Part, Seen};
 use super::samples::Snapshot;
 
-/// What is known of a cluster.
+/// The current state and recent history of a cluster.
 #[derive(Clone, Debug)]
 pub struct Picture {
-    /// What was answered last.
+    /// The latest data of every part.
     pub snapshot: Snapshot,
-    /// When each part of it was answered, and which was not.
+    /// The last success and the current failure of each part.
     pub seen: Seen,
-    /// What the looks of the last minutes add up to.
+    /// Aggregates of the last few minutes of polls.
     pub history: History,
-    /// What changed between looks, newest last.
+    /// Changes between polls, newest last.
     pub incidents: VecDeque<Incident>,
-    /// The time, in milliseconds since the epoch.
+    /// The current time, in milliseconds since the epoch.
     pub now: i64,
-    /// Time between two looks: what is a few of them old is not of now.
+    /// The poll interval. Data is stale after a few intervals.
     pub interval: Duration,
 }
 
@@ -40,14 +40,14 @@ impl Default for Picture {
 }
 
 impl Picture {
-    /// Takes in what came of a look.
+    /// Applies the result of a poll.
     pub fn take(&mut self, looked: Looked) {
         let (part, at, is_told) = (looked.part, looked.at, looked.answer.is_ok());
         self.learn(looked);
         if is_told { self.count(part, at) } else { self.lose(part) }
     }
 
-    /// Takes in what came of a look, but for what looks add up to.
+    /// Applies the result of a poll without updating the history.
     pub(super) fn learn(&mut self, looked: Looked) {
         self.now = self.now.max(looked.at);
         self.seen.note(&looked);
@@ -58,7 +58,7 @@ impl Picture {
         }
     }
 
-    /// Adds what is known of a part since `at` to what the last minutes came to.
+    /// Adds the current data of a part to the history, at time `at`.
     pub(super) fn count(&mut self, part: Part, at: i64) {
         match part {
             Part::Groups => self.history.push_groups(&self.snapshot.groups, at),
@@ -69,7 +69,7 @@ impl Picture {
         }
     }
 
-    /// Forgets what would be added up across a look in vain.
+    /// Discards the history that would otherwise span a failed poll.
     pub(super) fn lose(&mut self, part: Part) {
         match part {
             Part::Ends => self.history.lose_ends(),
@@ -78,12 +78,12 @@ impl Picture {
         }
     }
 
-    /// Notes what no look tells: what was done from here.
+    /// Adds an event that polls cannot observe, such as an operation run from `top`.
     pub fn note(&mut self, incident: Incident) {
         events::keep(&mut self.incidents, incident);
     }
 
-    /// Whether what is known of a part is of now.
+    /// Returns whether a part's data is fresh.
     pub fn is_fresh(&self, part: Part) -> bool {
         self.seen.is_fresh(part, self.now, self.interval)
     }

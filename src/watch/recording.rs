@@ -1,18 +1,18 @@
-//! What `top` saw, kept in a file, and shown again.
+//! The recording format of `top`.
 //!
-//! A recording is JSON lines in chapters, each a zstd frame of its own, so that `zstdcat FILE` prints them and reading can
-//! begin at any chapter. The first line of a chapter is its head:
+//! A recording consists of JSON lines, grouped in chapters. Each chapter is a separate zstd frame, so `zstdcat FILE`
+//! prints the lines and reading can start at any chapter. The first line of a chapter is its header:
 //!
 //! `{"recording":"logbus top","version":1,"at":1763777347000,"interval_ms":1000}`
 //!
-//! Every other line is a look: `at` says when it was answered, in milliseconds since the epoch, `events` what happened, and
-//! `change` is a JSON merge patch (RFC 7396) to the document of the line before. A chapter begins with an empty document, so
-//! that its second line has all there is. The fields of the document are those of [`Snapshot`](super::samples::Snapshot), and
-//! `seen`, which says when each part was answered. `parts` are those that the document tells anew, and `lost` is one that was
-//! asked for in vain: rates are counted from them.
+//! Each further line is one poll. `at` is the time of the response in milliseconds since the epoch, `events` lists the
+//! events, and `change` is a JSON merge patch (RFC 7396) to the document of the previous line. A chapter starts from an
+//! empty document, so its second line holds the full state. The document has the fields of
+//! [`Snapshot`](super::samples::Snapshot), plus `seen`, the poll status of each part. `parts` lists the parts that the
+//! line updates, and `lost` names a part whose poll failed. Rates are computed from these two.
 //!
-//! What is written today is read for good: fields are added with a default, and only what an older version would
-//! misunderstand raises [`VERSION`].
+//! Recordings must stay readable forever. New fields have a default, and [`VERSION`] increases only for changes that an
+//! older version would misread.
 
 pub(super) mod keyed;
 mod patch;
@@ -34,7 +34,7 @@ pub use write::Recorder;
 
 /// The version of the format.
 pub const VERSION: u32 = 1;
-/// What heads say that this is.
+/// The format name in each chapter header.
 const NAME: &str = "logbus top";
 
 /// The first line of a chapter.
@@ -46,7 +46,7 @@ struct Head {
     interval_ms: u64,
 }
 
-/// A look.
+/// The line for one poll.
 #[derive(Debug, Serialize, Deserialize)]
 struct Line {
     at: i64,

@@ -1,4 +1,4 @@
-//! What is known as rows: what was answered last, joined with its history.
+//! Table rows, built from the latest data and its history.
 
 use std::collections::HashMap;
 
@@ -9,27 +9,27 @@ use super::picture::Picture;
 use super::samples::{BrokerStatus, GroupOffset, GroupSample, PartitionSample, Since, TopicSample};
 use super::verdict::{Doing, Verdict, drains_in_ms};
 
-/// How bad a row is; decides its colour and whether "faults only" shows it.
+/// The severity of a row. It decides the row's colour and whether "problems only" shows it.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Health {
     #[default]
-    /// Nothing is wrong.
+    /// Healthy.
     Ok,
-    /// Who could tell does not answer.
+    /// Status unknown, because a broker did not respond.
     NotKnown,
-    /// Worth a look.
+    /// Needs attention.
     AtRisk,
-    /// Somebody feels it.
+    /// Clients are affected.
     Broken,
 }
 
-/// What a row answers to: its name for filter and cursor, its health.
+/// A table row, with a key for the cursor and the filter, and a severity.
 pub trait Row {
-    /// Its name.
+    /// Returns the unique name of the row.
     fn key(&self) -> String;
-    /// How bad it is.
+    /// Returns the severity.
     fn health(&self) -> Health;
-    /// What a filter looks at.
+    /// Returns the text that the filter matches.
     fn text(&self) -> String {
         self.key()
     }
@@ -38,36 +38,36 @@ pub trait Row {
 /// A topic.
 #[derive(Clone, Debug)]
 pub struct TopicRow {
-    /// Its name.
+    /// The name.
     pub name: String,
-    /// How many partitions it has.
+    /// Number of partitions.
     pub partitions: usize,
-    /// The most replicas that a partition has.
+    /// The highest replica count of any partition.
     pub replication: usize,
-    /// Bytes of the leaders' replicas.
+    /// Total size of the leader replicas, in bytes.
     pub size: Option<u64>,
-    /// Records a second that arrive.
+    /// Records produced per second.
     pub rate_in: Option<f64>,
-    /// Bytes a second that it grows by.
+    /// Growth in bytes per second.
     pub bytes_in: Option<f64>,
-    /// Records that can be read, by offsets.
+    /// Number of readable records, computed from offsets.
     pub records: Option<u64>,
-    /// Its partitions by what is wrong with them.
+    /// Partition counts by problem.
     pub tally: Tally,
 }
 
-/// Partitions by what is wrong with them.
+/// Partition counts by problem.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Tally {
-    /// Those without a leader, or without one that answers.
+    /// Partitions without a reachable leader.
     pub offline: usize,
-    /// Those with too few in sync for acks=all.
+    /// Partitions with too few in-sync replicas for `acks=all`.
     pub under_min_isr: usize,
-    /// All that lack a replica in sync, for whatever reason.
+    /// Partitions with an out-of-sync replica, for any reason.
     pub under_replicated: usize,
-    /// Those whose replicas a move makes.
+    /// Partitions to which a reassignment is adding replicas.
     pub moving: usize,
-    /// The state of the worst.
+    /// The worst state of any partition.
     pub worst: State,
 }
 
@@ -92,13 +92,13 @@ impl Tally {
 /// A partition.
 #[derive(Clone, Debug)]
 pub struct PartitionRow {
-    /// Its topic.
+    /// The topic.
     pub topic: String,
-    /// What was answered last.
+    /// The latest data.
     pub sample: PartitionSample,
-    /// Replicas that should be in sync and are not.
+    /// Replicas that should be in sync but are not.
     pub out: Vec<i32>,
-    /// How it is.
+    /// The state.
     pub state: State,
 }
 
@@ -109,29 +109,29 @@ pub struct GroupRow {
     pub id: String,
     /// `Stable`, `Empty`, …, as Kafka names it.
     pub state: String,
-    /// How many members it has.
+    /// Number of members.
     pub members: usize,
-    /// What it reads.
+    /// The topics that it consumes.
     pub topics: Vec<String>,
-    /// Records that it has not read, where any partition tells.
+    /// Number of unconsumed records, if known for any partition.
     pub lag: Option<u64>,
-    /// Whether partitions do not tell, so that the lag is at least this.
+    /// Whether some partitions are unavailable, so that the lag is a lower bound.
     pub is_partial: bool,
-    /// For how long the oldest of them has been waiting.
+    /// Age of the oldest unconsumed record.
     pub lag_ms: Option<u64>,
-    /// Records a second that arrive in its topics.
+    /// Records produced to its topics per second.
     pub rate_in: Option<f64>,
-    /// Records a second that it commits.
+    /// Records committed per second.
     pub rate_out: Option<f64>,
-    /// When the lag is gone at these rates.
+    /// Time to catch up at the current rates.
     pub drains_in_ms: Option<u64>,
     /// The lag over the last minutes, oldest first.
     pub lags: Vec<u64>,
-    /// What to say of it.
+    /// The group's status.
     pub verdict: Verdict,
 }
 
-/// Where the open group stands in one partition.
+/// A group's position in one partition.
 #[derive(Clone, Debug)]
 pub struct OffsetRow {
     /// The topic.
@@ -142,13 +142,13 @@ pub struct OffsetRow {
     pub committed: Option<i64>,
     /// The high watermark.
     pub end: Option<i64>,
-    /// Records that it has not read.
+    /// Number of unconsumed records.
     pub lag: Option<u64>,
-    /// For how long the next of them has been waiting.
+    /// Age of the next unconsumed record.
     pub lag_ms: Option<u64>,
-    /// The client id of the member that has the partition.
+    /// Client ID of the member that the partition is assigned to.
     pub owner: Option<String>,
-    /// Why a figure is missing.
+    /// The reason why a value is missing.
     pub untold: Option<String>,
 }
 
@@ -163,55 +163,55 @@ pub struct BrokerRow {
     pub rack: Option<String>,
     /// Whether it is the active controller.
     pub controller: bool,
-    /// Whether it serves.
+    /// The status.
     pub standing: BrokerStatus,
-    /// Since when it does not.
+    /// Since when it has been unreachable or fenced.
     pub out: Option<Since>,
-    /// Whether it was asked lately.
+    /// Whether its status is fresh.
     pub is_known: bool,
-    /// Log directories that went offline.
+    /// Number of offline log directories.
     pub failed_dirs: usize,
-    /// Partitions that it leads.
+    /// Number of partitions that it leads.
     pub leaders: usize,
-    /// Replicas that it has.
+    /// Number of replicas that it hosts.
     pub replicas: usize,
-    /// Replicas of them that are out of sync.
+    /// Number of its replicas that are out of sync.
     pub out_of_sync: usize,
-    /// Bytes of its logs.
+    /// Total size of its logs.
     pub log_bytes: Option<u64>,
-    /// How full its disks are, from 0 to 1.
+    /// Fraction of disk space used, from 0 to 1.
     pub disk_used: Option<f64>,
 }
 
-/// The sums of the header.
+/// Cluster totals for the header.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Totals {
-    /// All partitions.
+    /// Number of partitions.
     pub partitions: usize,
-    /// What is wrong with them.
+    /// Partition counts by problem.
     pub tally: Tally,
-    /// Brokers that do not answer.
+    /// Number of unreachable brokers.
     pub silent: usize,
-    /// Brokers that are out of the cluster.
+    /// Number of fenced brokers.
     pub fenced: usize,
-    /// Groups that are worth a person's attention.
+    /// Number of groups that need attention.
     pub groups_behind: usize,
-    /// Groups of which it is not known whether they keep up.
+    /// Number of groups whose status is unknown.
     pub groups_not_known: usize,
-    /// Records a second that arrive.
+    /// Records produced per second.
     pub rate_in: Sum,
-    /// Bytes a second that arrive.
+    /// Bytes produced per second.
     pub bytes_in: Sum,
-    /// Records a second that groups commit.
+    /// Records committed by all groups per second.
     pub rate_out: Sum,
 }
 
-/// A sum of what is known.
+/// A sum that may be incomplete.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Sum {
-    /// What is known of it; none where nothing is.
+    /// The sum of the known values, or `None` if there are none.
     pub known: Option<f64>,
-    /// Whether something is missing in it.
+    /// Whether any value is missing.
     pub is_partial: bool,
 }
 
@@ -291,33 +291,33 @@ impl Row for BrokerRow {
     }
 }
 
-/// A row a topic, by name.
+/// Returns one row per topic, sorted by name.
 pub fn topics(picture: &Picture) -> Vec<TopicRow> {
     let trust = Trust::of(picture);
     picture.snapshot.topics.iter().map(|t| topic_row(picture, t, &trust)).collect()
 }
 
-/// A row a partition, by topic and index.
+/// Returns one row per partition, sorted by topic and index.
 pub fn partitions(picture: &Picture) -> Vec<PartitionRow> {
     let trust = Trust::of(picture);
     let of = |t: &TopicSample| t.partitions.iter().map(|p| partition_row(t, p, &trust)).collect::<Vec<_>>();
     picture.snapshot.topics.iter().flat_map(of).collect()
 }
 
-/// A row a group, by id.
+/// Returns one row per group, sorted by ID.
 pub fn groups(picture: &Picture) -> Vec<GroupRow> {
     let trust = Trust::of(picture);
     picture.snapshot.groups.iter().map(|g| group_row(picture, g, &trust)).collect()
 }
 
-/// Where a group stands, a row a partition.
+/// Returns one row per partition of a group.
 pub fn offsets(picture: &Picture, group: &str) -> Vec<OffsetRow> {
     let group = find_group(&picture.snapshot.groups, group);
     group.into_iter().flat_map(|g| offset_rows(picture, g)).collect()
 }
 
-/// The sums of the header, whatever the filter, of all rows that [`topics`] and [`groups`] give: to make them anew would cost as
-/// much as all the rest.
+/// Computes the cluster totals. It takes the unfiltered rows from [`topics`] and [`groups`], because building them
+/// again would double the cost of a frame.
 pub fn totals(picture: &Picture, topics: &[TopicRow], groups: &[GroupRow]) -> Totals {
     let count = |standing| picture.snapshot.brokers.iter().filter(|b| b.standing == standing).count();
     let mut t =
@@ -325,7 +325,7 @@ pub fn totals(picture: &Picture, topics: &[TopicRow], groups: &[GroupRow]) -> To
     for (topic, row) in picture.snapshot.topics.iter().zip(topics) {
         t.partitions += row.partitions;
         t.tally.join(&row.tally);
-        // Commits and markers are not the users' traffic.
+        // Offset commits and transaction markers are not user traffic.
         if !topic.internal {
             t.rate_in.add(row.rate_in);
             t.bytes_in.add(row.bytes_in);
@@ -339,7 +339,7 @@ pub fn totals(picture: &Picture, topics: &[TopicRow], groups: &[GroupRow]) -> To
     t
 }
 
-/// A rate, where the looks that it is made of are of now.
+/// Returns the rate only if the part that it comes from is fresh.
 fn of_now(picture: &Picture, part: Part, rate: Option<f64>) -> Option<f64> {
     rate.filter(|_| picture.is_fresh(part))
 }
@@ -366,11 +366,11 @@ fn partition_row(topic: &TopicSample, p: &PartitionSample, trust: &Trust) -> Par
     PartitionRow { topic: topic.name.clone(), sample: p.clone(), out, state }
 }
 
-/// For how long the next record of a group in a partition has been waiting.
+/// Returns the age of a group's next unconsumed record in a partition.
 fn lag_ms(o: &GroupOffset, now: i64) -> Option<u64> {
     match o.lag? {
         0 => Some(0),
-        // Less than a millisecond is not nothing.
+        // Round up, so that a group with lag never shows zero.
         _ => o.waiting.as_ref().map(|waiting| waiting.ms(o.committed, now).max(1)),
     }
 }
@@ -379,12 +379,13 @@ fn group_row(picture: &Picture, group: &GroupSample, trust: &Trust) -> GroupRow 
     let offsets = &group.offsets;
     let lag = offsets.iter().filter_map(|o| o.lag).reduce(u64::saturating_add);
     let is_partial = offsets.iter().any(|o| o.untold.is_some());
-    // As `logbus lag` has it: the oldest that is known. Where records wait and none tells its age, it is not.
+    // As in `logbus lag`, use the oldest known age. It is unknown if there is lag but no record's age is known.
     let waits = lag.is_some_and(|lag| lag > 0);
     let oldest = offsets.iter().filter_map(|o| lag_ms(o, picture.now)).max().filter(|ms| *ms > 0 || !waits);
-    // They are in order of topic.
+    // The offsets are sorted by topic.
     let topics: Vec<String> = offsets.chunk_by(|a, b| a.topic == b.topic).map(|of| of[0].topic.clone()).collect();
-    // What arrives is asked of the topics: a group's own sum of ends jumps with its first commit in a partition.
+    // Take the produce rate from the topics. The group's own sum of end offsets jumps at its first commit in a
+    // partition.
     let rate_in = topics.iter().map(|topic| picture.history.topic_in(topic)).sum::<Option<f64>>();
     let rate_in = of_now(picture, Part::Ends, rate_in);
     let told = picture.history.group_out(&group.id).filter(|_| group.untold.is_none());
@@ -420,7 +421,7 @@ fn offset_rows<'a>(picture: &'a Picture, group: &'a GroupSample) -> impl Iterato
     })
 }
 
-/// A row a broker, by id.
+/// Returns one row per broker, sorted by ID.
 pub fn brokers(picture: &Picture) -> Vec<BrokerRow> {
     #[derive(Default)]
     struct Load {

@@ -1,7 +1,7 @@
-//! What is known of a cluster, part by part. Plain data.
+//! The cluster state as plain data.
 //!
-//! A recording of `top` has it as JSON: what a field is called here, and what it means, is a format that later versions read
-//! (`recording` says more). Fields are added, never renamed; what an older file lacks is the default.
+//! Recordings of `top` store these types as JSON, so the field names and their meanings are a file format (see
+//! `recording`). Fields may be added but never renamed. A field that an older file lacks takes its default.
 
 use serde::{Deserialize, Serialize};
 
@@ -12,55 +12,55 @@ use logbus_ops::quorum::Quorum;
 use logbus_ops::reassign::progress::Progress;
 use logbus_ops::transactions::Described;
 
-/// What was answered last of every part, joined.
+/// The latest data of all parts, merged.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Snapshot {
-    /// The cluster's id, or empty where it has none.
+    /// The cluster ID, or empty if there is none.
     pub cluster_id: String,
-    /// The active controller, where the cluster says which it is.
+    /// The active controller, if the cluster reports it.
     pub controller: Option<i32>,
-    /// Since when no controller is active; what brokers tell of partitions may be as old as that.
+    /// Since when no controller has been active. The brokers' partition metadata may be that old.
     pub leaderless: Option<Since>,
     /// Every registered broker, by id.
     #[serde(with = "keyed")]
     pub brokers: Vec<BrokerSample>,
-    /// Every topic that we may see, by name.
+    /// Every topic that the client may describe, sorted by name.
     #[serde(with = "keyed")]
     pub topics: Vec<TopicSample>,
     /// Every consumer group, by id.
     #[serde(with = "keyed")]
     pub groups: Vec<GroupSample>,
-    /// What moves, once it was asked for.
+    /// Reassignments in progress, once polled.
     pub moves: Option<Progress>,
-    /// The quorum of the metadata log, once it was asked for.
+    /// The metadata quorum, once polled.
     pub quorum: Option<Quorum>,
-    /// Open transactions, once they were asked for.
+    /// Open transactions, once polled.
     pub transactions: Option<Vec<Described>>,
 }
 
-/// Since when something is as it is, and why.
+/// The start time and the reason of a condition.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Since {
-    /// In milliseconds since the epoch.
+    /// The start time, in milliseconds since the epoch.
     pub at: i64,
-    /// Whether it was so when we first looked, and so may be for longer.
+    /// Whether the condition already held at the first poll, so that it may have started earlier.
     pub or_before: bool,
-    /// In the words of whoever told.
+    /// The reason, as reported.
     pub why: String,
 }
 
-/// Whether a broker serves.
+/// The status of a broker.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum BrokerStatus {
-    /// It answers.
+    /// The broker responds to requests.
     #[default]
     Serves,
-    /// The cluster takes it for one that serves, and it does not answer.
+    /// The cluster lists the broker as active, but it is unreachable.
     Silent,
-    /// Registered, but out of the cluster.
+    /// The broker is registered but fenced.
     Fenced,
 }
 
@@ -74,19 +74,19 @@ pub struct BrokerSample {
     pub endpoint: String,
     /// `broker.rack`.
     pub rack: Option<String>,
-    /// Whether it serves.
+    /// The status.
     pub standing: BrokerStatus,
-    /// Since when it does not.
+    /// Since when it has been unreachable or fenced.
     pub out: Option<Since>,
-    /// Bytes in its log directories, where DescribeLogDirs is allowed.
+    /// Bytes in its log directories, if DescribeLogDirs is allowed.
     pub log_bytes: Option<u64>,
     /// Total bytes of the volumes under its log directories (KIP-827).
     pub disk_total: Option<u64>,
     /// Usable bytes of these volumes (KIP-827).
     pub disk_free: Option<u64>,
-    /// The fullest of these volumes in percent, where it is full.
+    /// Usage of the fullest volume in percent, if it counts as full.
     pub full_disk: Option<u8>,
-    /// Log directories that went offline.
+    /// Number of offline log directories.
     pub failed_dirs: usize,
 }
 
@@ -94,14 +94,14 @@ pub struct BrokerSample {
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct TopicSample {
-    /// Its name.
+    /// The name.
     pub name: String,
-    /// Its id: another one is another topic of the same name.
+    /// The topic ID, which changes if the topic is recreated.
     #[serde(with = "uuid_as_text")]
     pub id: Uuid,
-    /// Kafka's own (`__consumer_offsets`).
+    /// Whether it is an internal topic, such as `__consumer_offsets`.
     pub internal: bool,
-    /// `min.insync.replicas` in force, where DescribeConfigs is allowed.
+    /// The effective `min.insync.replicas`, if DescribeConfigs is allowed.
     pub min_isr: Option<usize>,
     /// Its partitions, by index.
     #[serde(with = "keyed")]
@@ -114,17 +114,17 @@ pub struct TopicSample {
 pub struct PartitionSample {
     /// Its index in the topic.
     pub index: i32,
-    /// The leader; none means offline.
+    /// The leader, or `None` if the partition is offline.
     pub leader: Option<i32>,
-    /// The leader's epoch.
+    /// The leader epoch.
     pub leader_epoch: i32,
-    /// Brokers that should hold it, preferred leader first.
+    /// The assigned replicas, preferred leader first.
     pub replicas: Vec<i32>,
-    /// Brokers in sync with the leader.
+    /// The in-sync replicas.
     pub isr: Vec<i32>,
-    /// Replicas that a move is making: not in sync yet, and nothing is wrong with that.
+    /// Replicas that a reassignment is adding. They are expected to be out of sync.
     pub made: Vec<i32>,
-    /// The first offset that can be read.
+    /// The log start offset.
     pub start: Option<i64>,
     /// The high watermark.
     pub end: Option<i64>,
@@ -140,20 +140,20 @@ pub struct GroupSample {
     pub id: String,
     /// `Stable`, `Empty`, …, as Kafka names it.
     pub state: String,
-    /// `classic`, `consumer`, …; empty where the broker does not say.
+    /// `classic`, `consumer`, …, or empty if the broker does not report it.
     pub kind: String,
-    /// The broker that coordinates it.
+    /// The group coordinator.
     pub coordinator: Option<i32>,
-    /// How many members it has.
+    /// Number of members.
     pub members: usize,
-    /// Where it stands in each partition that it consumes.
+    /// Its position in each partition that it consumes.
     #[serde(with = "keyed")]
     pub offsets: Vec<GroupOffset>,
-    /// Since when it is not told any more; what is shown is as it was then.
+    /// Since when the group could not be described. The other fields hold its last known state.
     pub untold: Option<Since>,
 }
 
-/// Where a group stands in a partition.
+/// A group's position in a partition.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct GroupOffset {
@@ -161,35 +161,35 @@ pub struct GroupOffset {
     pub topic: String,
     /// The partition's index.
     pub partition: i32,
-    /// The committed offset, where there is one.
+    /// The committed offset, if any.
     pub committed: Option<i64>,
-    /// The first offset that can be read, where it is known.
+    /// The log start offset, if known.
     pub start: Option<i64>,
-    /// The partition's high watermark, where it is known.
+    /// The high watermark, if known.
     pub end: Option<i64>,
-    /// Records that it has not read, by the rule of every face.
+    /// Number of unconsumed records, computed as in every other frontend.
     pub lag: Option<u64>,
-    /// When the next record to consume was written, by its timestamp.
+    /// The timestamp of the next unconsumed record.
     pub waiting: Option<Waiting>,
-    /// The member that owns it, by its place in the group.
+    /// Index of the assigned member in the group.
     pub member: Option<usize>,
     /// That member's client id.
     pub client_id: Option<String>,
-    /// Why a figure is missing: nobody leads the partition, the leader does not answer.
+    /// The reason why a value is missing, such as a missing or unreachable leader.
     pub untold: Option<String>,
 }
 
-/// When the next record of a group was written.
+/// The timestamp of a group's next unconsumed record.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Waiting {
-    /// The committed offset that was looked at.
+    /// The committed offset at the time of the poll.
     pub committed: i64,
-    /// The record's timestamp, in milliseconds since the epoch; none when it had read all.
+    /// The record's timestamp, in milliseconds since the epoch. `None` if the group had consumed everything.
     pub written: Option<i64>,
-    /// When it was looked at.
+    /// The time of the poll.
     pub looked: i64,
-    /// Whose open transaction keeps the group from reading it.
+    /// The owner of the open transaction that blocks the record.
     pub held_by: Option<String>,
     /// The group's recent commits and rebalances, as of the offset in `committed`.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -197,8 +197,9 @@ pub struct Waiting {
 }
 
 impl Waiting {
-    /// For how long the next record has been waiting, for a group that stands at `committed` now. Once it has read on,
-    /// what it was at the last look is the best there is; what waits after all was read has come since then.
+    /// Returns the age of the next record for a group whose committed offset is now `committed`. If the group has
+    /// advanced since the poll, the age at the poll is the best estimate. If it had consumed everything, any record
+    /// arrived after the poll.
     pub fn ms(&self, committed: Option<i64>, now: i64) -> u64 {
         let ms = match self.written {
             None => now - self.looked,

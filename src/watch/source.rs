@@ -1,5 +1,5 @@
-//! Looks at a live cluster, through the same `ops` as every other face. Each part is asked for by itself; what one has
-//! found out, others use.
+//! Polls a live cluster through the same `ops` as every other frontend. Each part is polled separately, and parts share
+//! their results.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
@@ -25,18 +25,19 @@ use logbus_ops::in_sync::{self, Made};
 use logbus_ops::reassign::progress;
 use logbus_ops::{Result, lag, log_dirs, quorum};
 
-/// `min.insync.replicas` is changed by hand: it is asked for again after this time.
+/// Refresh interval of `min.insync.replicas`, which rarely changes.
 const SETTINGS_LAST: Duration = Duration::from_secs(60);
-/// What moves make is worth so much of a wait; without a controller nobody tells.
+/// Timeout for listing reassignments. The request hangs if there is no controller.
 const MOVES_TAKE: Duration = Duration::from_secs(1);
 
-/// How long a broker may be silent before that is told: who looks again each second takes back at once what was too early.
+/// How long a broker may take to respond before it is reported as unreachable. The next poll quickly corrects a false
+/// alarm.
 const PATIENCE: Duration = Duration::from_millis(900);
 
-/// What one part finds out and others wait for.
+/// A value that one part fetches and other parts wait for.
 struct Shared<T>(watch::Sender<Finding<T>>);
 
-/// What is known, and whether the last look for it was in vain.
+/// The last value, and whether the last poll for it failed.
 struct Finding<T> {
     known: Option<Arc<T>>,
     failed: bool,
@@ -57,7 +58,7 @@ impl<T> Shared<T> {
         self.0.send_modify(|finding| finding.failed = true);
     }
 
-    /// What was found last, or nothing where there was never anything to find.
+    /// Waits for the first poll. Returns the last value, or `None` if no poll has succeeded.
     async fn get(&self) -> Option<Arc<T>> {
         let mut told = self.0.subscribe();
         let settled = told.wait_for(|finding| finding.known.is_some() || finding.failed).await;
@@ -65,7 +66,7 @@ impl<T> Shared<T> {
     }
 }
 
-/// Looks at a cluster.
+/// A [`Source`] that polls a live cluster.
 pub struct ClusterSource {
     cluster: Cluster,
     metadata: Shared<Metadata>,
@@ -76,14 +77,14 @@ pub struct ClusterSource {
     min_isr: Mutex<Settings>,
 }
 
-/// Who did not answer at the last look: asking again would only hold up the others.
+/// The nodes that were unreachable at the last poll. Other parts skip them to avoid delays.
 #[derive(Clone, Debug, Default)]
 struct Away {
     silent: BTreeSet<i32>,
     controller: bool,
 }
 
-/// `min.insync.replicas` of topics, 0 where it may not be read.
+/// `min.insync.replicas` by topic, or 0 if it may not be read.
 #[derive(Debug, Default)]
 struct Settings {
     known: HashMap<String, usize>,
@@ -91,7 +92,7 @@ struct Settings {
 }
 
 impl ClusterSource {
-    /// Looks at what `cluster` leads to.
+    /// Creates a source for the cluster that `cluster` connects to.
     pub fn new(cluster: &Cluster) -> ClusterSource {
         let config = cluster.config().clone();
         let patience = config.patience.map(|patience| patience.min(PATIENCE));
@@ -125,7 +126,7 @@ impl ClusterSource {
                     ..Brokers::default()
                 }
             }
-            // Brokers older than 2.8 do not describe their cluster.
+            // Brokers older than 2.8 do not support DescribeCluster.
             Err(_) => {
                 let metadata = self.cluster.metadata(Topics::None).await?;
                 let node = |b: &logbus_client::Broker| Node {
@@ -191,7 +192,7 @@ impl ClusterSource {
         Ok(topics)
     }
 
-    /// Offsets of all partitions whose leaders are there: others would only hold these up.
+    /// Fetches the offsets of all partitions with a reachable leader. The others would only delay the response.
     async fn offsets(&self, at: OffsetAt) -> Result<ByPartition<i64>> {
         let metadata = self.metadata.get().await.unwrap_or_default();
         let away = self.away.lock().clone();
@@ -215,7 +216,7 @@ impl ClusterSource {
             broker: Some(id),
             text: format!("groups of broker {id}: {}", why.text()),
         };
-        // Connect workers and schema registries form groups too, but consume nothing.
+        // Connect workers and schema registries also form groups, but consume nothing.
         let is_reader = |g: &groups::ListedGroup| matches!(g.protocol_type.as_str(), "consumer" | "");
         let readers: Vec<_> = listed.into_iter().filter(is_reader).collect();
         let coordinators: HashMap<&str, i32> = readers.iter().map(|g| (g.group.as_str(), g.coordinator)).collect();
@@ -265,7 +266,7 @@ impl ClusterSource {
                 let at = (row.topic.clone(), row.partition);
                 let unread = unread.get(&at);
                 let next = unread.and_then(|unread| unread.next);
-                // Where records wait and none tells its time, nothing is known.
+                // If there is lag but no record timestamp, the age is unknown.
                 if next.is_some() || row.lag == Some(0) {
                     let resumes_at = row.committed.map(|committed| unread.map_or(committed, |unread| unread.offset));
                     let waiting = Waiting {
@@ -305,7 +306,7 @@ impl ClusterSource {
         Ok(told)
     }
 
-    /// Asks for topics that are new, and for all once in a while.
+    /// Fetches `min.insync.replicas` for new topics, and periodically for all topics.
     async fn min_isr(&self) -> HashMap<String, usize> {
         let metadata = self.metadata.get().await.unwrap_or_default();
         let wanted: Vec<Resource> = {
@@ -323,7 +324,7 @@ impl ClusterSource {
         let described =
             if wanted.is_empty() { Ok(Vec::new()) } else { configs::describe(&self.cluster, &wanted, false).await };
         let mut settings = self.min_isr.lock();
-        // Not being allowed to read settings costs one number on the screen, not the screen.
+        // Without permission to read configs, only this value is missing, so the poll does not fail.
         for described in described.unwrap_or_default() {
             let entries = described.result.unwrap_or_default();
             let value = entries.into_iter().find(|e| e.name == "min.insync.replicas").and_then(|e| e.value);
@@ -359,7 +360,7 @@ fn sample(group: &DescribedGroup, rows: &[PartitionLag]) -> GroupSample {
 
 fn add(told: &mut Sizes, id: i32, dirs: Vec<log_dirs::LogDirDescription>) {
     let bytes = |n: i64| u64::try_from(n).unwrap_or(0);
-    // A broker that does not speak of its disks has unknown ones, not empty ones.
+    // If a broker does not report disk sizes, they are unknown, not zero.
     let sum = |pick: fn(&log_dirs::LogDirDescription) -> Option<i64>| {
         dirs.iter().map(pick).sum::<Option<i64>>().filter(|_| !dirs.is_empty()).map(bytes)
     };
@@ -381,11 +382,13 @@ fn add(told: &mut Sizes, id: i32, dirs: Vec<log_dirs::LogDirDescription>) {
 impl Source for ClusterSource {
     async fn look(&self, part: Part) -> Result<Look, String> {
         let told = match part {
-            // What rests on the others says nothing without them.
+            // These parts depend on another part's data.
             Part::Ends | Part::Sizes | Part::Settings if self.metadata.get().await.is_none() => {
-                return Err("partitions are not known".to_owned());
+                return Err("partition metadata is unavailable".to_owned());
             }
-            Part::Waiting if self.groups.get().await.is_none() => return Err("groups are not known".to_owned()),
+            Part::Waiting if self.groups.get().await.is_none() => {
+                return Err("the group list is unavailable".to_owned());
+            }
             Part::Brokers => self.brokers().await.map(Look::Brokers),
             Part::Partitions => self.partitions().await.map(Look::Partitions),
             Part::Ends => self.offsets(OffsetAt::Latest).await.map(Look::Ends),

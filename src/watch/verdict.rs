@@ -1,4 +1,5 @@
-//! What to say of a group: what [`logbus_ops::lag`] says of the worst of its partitions, and since when nobody tells.
+//! The status of a group: the verdict of [`logbus_ops::lag`] for its worst partition, or since when it has been
+//! unknown.
 
 use std::collections::BTreeMap;
 
@@ -7,55 +8,59 @@ use super::history::{GroupSeries, History};
 use super::samples::{GroupOffset, GroupSample, Waiting};
 use logbus_ops::lag::{self, Activity, Facts, GroupPosition, Reader, Watched};
 
-/// Watched for less than this, a step of commits looks like a fast reader, and the time between two like a slow one.
+/// Minimum observation time in seconds. In a shorter window, one commit looks like a fast consumer, and the pause
+/// between two like a slow one.
 const LEAST_S: f64 = 10.0;
 
-/// How a group is doing, worst last.
+/// The status of a group, from best to worst.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Doing {
-    /// It keeps up.
+    /// The group keeps up.
     Ok,
-    /// It lags and gains on the producers.
+    /// The group lags but is catching up.
     CatchingUp,
-    /// What is known proves neither.
+    /// The data is not sufficient to decide.
     NotKnown,
-    /// It lags, and nobody consumes.
+    /// The group lags and has no active consumer.
     Stopped,
-    /// Its lag does not go away by itself.
+    /// The lag will not clear without intervention.
     Broken,
 }
 
-/// A judgement and its words.
+/// A group's status and its description.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Verdict {
-    /// How it is doing.
+    /// The status.
     pub doing: Doing,
-    /// With the reason.
+    /// The description, with the reason.
     pub text: String,
-    /// For a narrow screen.
+    /// A short description for narrow screens.
     pub short: String,
 }
 
 impl Verdict {
     fn new(doing: Doing, text: impl Into<String>) -> Verdict {
         let text = text.into();
-        // The reason follows a colon; clock times have colons too.
+        // The reason follows a colon and a space. Clock times contain colons too.
         let short = text.split(": ").next().unwrap_or_default().replace("falling behind", "behind");
         Verdict { doing, text, short }
     }
 
-    /// Judges a group by what was seen of it up to `now`. `is_vouched` is whether the cluster's word counts.
+    /// Evaluates a group from its history up to `now`. `is_trusted` is whether the cluster's metadata is fresh.
     pub(super) fn of(group: &GroupSample, history: &History, now: i64, is_vouched: bool) -> Verdict {
         if let Some(since) = &group.untold {
-            let text = format!("not known {}: {}", format::since(since), since.why);
-            return Verdict::new(Doing::NotKnown, text).shortened("not known".to_owned());
+            let text = format!("unknown {}: {}", format::since(since), since.why);
+            return Verdict::new(Doing::NotKnown, text).shortened("unknown".to_owned());
         }
         let count = |reason: &str| group.offsets.iter().filter(|o| o.untold.as_deref() == Some(reason)).count();
-        for (reason, what) in [("no leader", "offline"), ("leader does not answer", "not answered")] {
+        for (reason, what) in [("no leader", "offline"), ("leader does not answer", "unreachable")] {
             let n = count(reason);
             if n > 0 {
-                return Verdict::new(Doing::Broken, format!("stands: {n} of its partitions {what}"))
-                    .shortened(format!("{n} {what}"));
+                return Verdict::new(
+                    Doing::Broken,
+                    format!("stalled: {} {what}", format::plural(n, "partition", "partitions")),
+                )
+                .shortened(format!("{n} {what}"));
             }
         }
         let watched = history.group(&group.id);
@@ -63,7 +68,8 @@ impl Verdict {
             group.offsets.iter().map(|o| (o, facts(group, o, watched, now))).collect();
         let mut readers: BTreeMap<Option<usize>, Reader> = BTreeMap::new();
         known.iter().for_each(|(o, facts)| readers.entry(o.member).or_default().add_with(facts, &activity(o)));
-        // Of tens of thousands of partitions, one is put in words: the one that lags most of those that are worst.
+        // There may be tens of thousands of partitions, so format only one: the one with the most lag among those with
+        // the worst status.
         let mut at_worst: Option<(Doing, Said<'_>, &GroupOffset)> = None;
         let mut alike = 0;
         for (o, facts) in &known {
@@ -83,7 +89,7 @@ impl Verdict {
         let Some((worst, said, at)) = at_worst else { return Verdict::new(Doing::NotKnown, "no commits") };
         if worst == Doing::Ok {
             return match (is_vouched, known.iter().all(|(o, facts)| is_recent(facts) || activity(o).keeps_up(facts))) {
-                (false, _) => Verdict::new(Doing::NotKnown, "not known"),
+                (false, _) => Verdict::new(Doing::NotKnown, "unknown"),
                 (_, false) => Verdict::new(Doing::CatchingUp, "catching up"),
                 _ => Verdict::new(Doing::Ok, "ok"),
             };
@@ -101,13 +107,13 @@ impl Verdict {
         Verdict { short, ..self }
     }
 
-    /// Worth a person's attention.
+    /// Returns whether the group needs attention.
     pub fn is_fault(&self) -> bool {
         self.doing >= Doing::Stopped
     }
 }
 
-/// What there is to say of a partition, before it is put in words.
+/// The verdict for a partition, before it is formatted.
 enum Said<'a> {
     Untold(&'a str),
     NotKnownYet,
@@ -118,7 +124,7 @@ enum Said<'a> {
 impl Said<'_> {
     fn text(self) -> String {
         match self {
-            Said::Untold(reason) => format!("not known: {reason}"),
+            Said::Untold(reason) => format!("unknown: {reason}"),
             Said::NotKnownYet => "not known yet".to_owned(),
             Said::HeldBack(whose) => lag::Verdict::HeldBack { whose: whose.to_owned() }.to_string(),
             Said::Verdict(verdict) => verdict.to_string(),
@@ -126,7 +132,7 @@ impl Said<'_> {
     }
 }
 
-/// Judges a group in one partition.
+/// Evaluates a group in one partition.
 fn here<'a>(o: &'a GroupOffset, facts: &Facts, reader: &Reader) -> (Doing, Said<'a>) {
     if let Some(reason) = &o.untold {
         return (Doing::NotKnown, Said::Untold(reason));
@@ -140,9 +146,9 @@ fn here<'a>(o: &'a GroupOffset, facts: &Facts, reader: &Reader) -> (Doing, Said<
         return (Doing::Broken, Said::HeldBack(whose));
     }
     let doing = match verdict {
-        // A single look proves only that what waits has just come.
+        // A single poll proves health only if the unconsumed records are recent.
         lag::Verdict::Ok if facts.watched.is_some() || activity.commits.is_some() || is_recent(facts) => Doing::Ok,
-        // Here the next look comes by itself.
+        // A later poll will decide.
         lag::Verdict::Ok
         | lag::Verdict::NotKnownYet
         | lag::Verdict::OthersFirst { .. }
@@ -160,7 +166,7 @@ fn activity(o: &GroupOffset) -> Activity {
     if o.committed.unwrap_or(-1) == waiting.committed { activity } else { activity.after_commit() }
 }
 
-/// What waits, if anything, has come since the last commits.
+/// Returns whether all unconsumed records, if any, are too recent to have been committed.
 fn is_recent(facts: &Facts) -> bool {
     facts.lag().is_none_or(|lag| lag == 0) || facts.waits_ms.is_some_and(|ms| ms < LEAST_S as i64 * 1000)
 }
@@ -173,13 +179,13 @@ fn facts(group: &GroupSample, o: &GroupOffset, watched: Option<&GroupSeries>, no
     Facts {
         standing: o.start.zip(o.end).map(|(start, end)| GroupPosition { committed: o.committed, start, end }),
         counted: if o.waiting.as_ref().is_some_and(reads_nothing) {
-            // Ends of transactions may be left.
+            // Only transaction markers may be left.
             Some(0)
         } else {
-            // Of share groups the broker says how much is left, and no more.
+            // For share groups, the broker reports only the lag.
             o.lag.filter(|_| o.committed.is_none()).map(signed)
         },
-        // While partitions are shared out, any member may get any.
+        // During a rebalance, any member may get any partition.
         is_read: group.members > 0 && (group.state != "Stable" || o.member.is_some()),
         waits_ms: o.waiting.as_ref().map(|waiting| signed(waiting.ms(o.committed, now))),
         in_rate: watch.map(|watch| watch.in_rate),
@@ -187,10 +193,10 @@ fn facts(group: &GroupSample, o: &GroupOffset, watched: Option<&GroupSeries>, no
     }
 }
 
-/// Milliseconds until the lag is gone at these rates; none if it never will be.
+/// Returns the milliseconds to catch up at these rates, or `None` if the group never will.
 pub(super) fn drains_in_ms(lag: u64, arrives: f64, consumed: f64) -> Option<u64> {
     let gain = consumed - arrives;
-    // Below this a century would pass first; it is noise, not progress.
+    // A smaller gain would take over a century, so treat it as noise.
     (gain > lag as f64 / 3.0e9).then(|| (lag as f64 / gain * 1000.0) as u64)
 }
 
@@ -199,7 +205,7 @@ mod tests {
     use super::super::samples::Since;
     use super::*;
 
-    /// A group of one member that is seen every second, as (committed, end) of each partition.
+    /// Evaluates a one-member group polled every second. Each function returns (committed, end) for one partition.
     fn judged(seconds: i64, places: &[fn(i64) -> (i64, i64)]) -> Verdict {
         let mut history = History::default();
         let at = |t: i64| {
@@ -227,18 +233,18 @@ mod tests {
     }
 
     #[test]
-    fn two_looks_a_second_apart_do_not_call_a_large_lag_ok() {
+    fn large_lag_is_not_ok_after_only_two_polls() {
         assert_eq!(judged(1, &[|_| (1_000, 150_000)]).text, "not known yet");
-        assert_eq!(judged(1, &[|t| (500 * t, 150_000 + 10 * t)]).text, "not known yet", "one step of commits");
+        assert_eq!(judged(1, &[|t| (500 * t, 150_000 + 10 * t)]).text, "not known yet", "only one commit");
         assert_eq!(judged(0, &[|_| (9, 9)]).text, "ok");
     }
 
     #[test]
-    fn a_slow_group_is_told_its_share_and_a_fast_one_catches_up() {
+    fn slow_group_falls_behind_and_fast_group_catches_up() {
         let slow = judged(60, &[|t| (324 * t, 8_000_000 + 900 * t)]);
         assert_eq!(
             (slow.text.as_str(), slow.short.as_str()),
-            ("falling behind: consumes 36 % of what arrives", "behind")
+            ("falling behind: consumes 36% of incoming records", "behind")
         );
         assert!(slow.is_fault());
         assert_eq!(judged(60, &[|t| (26_000 * t, 9_000_000 + 2_100 * t)]).text, "catching up");
@@ -248,7 +254,7 @@ mod tests {
     }
 
     #[test]
-    fn one_partition_that_stands_still_is_named_although_the_group_reads() {
+    fn names_a_stalled_partition_while_others_progress() {
         let v = judged(60, &[|t| (900 * t, 900 * t), |_| (5, 45)]);
         assert!(v.is_fault() && v.text.contains("t-1") && v.text.starts_with("stalled"), "{v:?}");
     }
@@ -263,7 +269,7 @@ mod tests {
     }
 
     #[test]
-    fn nothing_is_ok_on_old_word_or_with_an_offline_partition() {
+    fn not_ok_with_stale_metadata_or_an_offline_partition() {
         let offset = |why: Option<&str>| GroupOffset {
             committed: Some(9),
             start: Some(0),
@@ -275,15 +281,12 @@ mod tests {
         let group = |why| GroupSample { members: 1, offsets: vec![offset(None), offset(why)], ..Default::default() };
         let of = |group: &GroupSample, vouched| Verdict::of(group, &History::default(), 0, vouched);
         assert_eq!(of(&group(None), true).text, "ok");
-        assert_eq!(of(&group(None), false).text, "not known");
+        assert_eq!(of(&group(None), false).text, "unknown");
         let offline = of(&group(Some("no leader")), true);
         assert!(offline.is_fault());
-        assert_eq!(
-            (offline.text.as_str(), offline.short.as_str()),
-            ("stands: 1 of its partitions offline", "1 offline")
-        );
+        assert_eq!((offline.text.as_str(), offline.short.as_str()), ("stalled: 1 partition offline", "1 offline"));
         let untold =
             GroupSample { untold: Some(Since { at: 0, or_before: false, why: "broker 3".into() }), ..group(None) };
-        assert_eq!(of(&untold, true).text, "not known since 00:00:00Z: broker 3");
+        assert_eq!(of(&untold, true).text, "unknown since 00:00:00Z: broker 3");
     }
 }

@@ -1,4 +1,4 @@
-//! One broker: what it is, how full its directories are, and what is set on it.
+//! The detail view of a broker: its summary, log directories and configs.
 
 use ratatui::buffer::Buffer;
 use ratatui::layout::Rect;
@@ -27,9 +27,9 @@ pub(super) fn draw(model: &Model, id: i32, theme: &Theme, area: Rect, buf: &mut 
     match answer {
         Some(Ok(Answer::Broker(Ok(dirs), _))) => lines.extend(dirs.iter().map(|dir| directory(dir, theme))),
         Some(Ok(Answer::Broker(Err(why), _)) | Err(why)) => {
-            lines.push((format!("log directories are not known: {why}"), theme.health(Health::AtRisk)));
+            lines.push((format!("cannot describe log directories: {why}"), theme.health(Health::AtRisk)));
         }
-        _ => lines.push(("asking for its log directories …".to_owned(), theme.dim())),
+        _ => lines.push(("loading log directories …".to_owned(), theme.dim())),
     }
     let room = usize::from(body.width).saturating_sub(1);
     for (line, style) in lines.into_iter().take(usize::from(body.height / 2)) {
@@ -39,15 +39,15 @@ pub(super) fn draw(model: &Model, id: i32, theme: &Theme, area: Rect, buf: &mut 
         body = Rect { y: body.y + 1, height: body.height - 1, ..body };
     }
     let settings = rows::settings(model);
-    let title = format!("Settings that differ from the default ({})", settings.len());
+    let title = format!("Non-default configs ({})", settings.len());
     let body = section(&title, &controls(model), theme, body, buf);
     let cells = |s: &Setting| -> Vec<Cell> {
         let value = s.value.clone().unwrap_or_else(|| "(secret)".to_owned());
         vec![s.name.clone().into(), value.into(), s.place.into()]
     };
     let empty = match answer {
-        None => "asking …".to_owned(),
-        Some(Ok(Answer::Broker(_, Err(why))) | Err(why)) => format!("not known: {why}"),
+        None => "loading …".to_owned(),
+        Some(Ok(Answer::Broker(_, Err(why))) | Err(why)) => format!("cannot describe configs: {why}"),
         Some(Ok(_)) => "none".to_owned(),
     };
     Table { columns: COLUMNS, rows: &settings, cells: &cells, selected: selected(model, &settings), empty: &empty }
@@ -57,8 +57,9 @@ pub(super) fn draw(model: &Model, id: i32, theme: &Theme, area: Rect, buf: &mut 
 fn about(broker: &BrokerRow) -> String {
     let rack = broker.rack.as_deref().unwrap_or(format::EMPTY);
     let role = if broker.controller { ", active controller" } else { "" };
-    let BrokerRow { leaders, replicas, out_of_sync, .. } = broker;
-    format!("rack {rack}, leads {leaders} of its {replicas} replicas, {out_of_sync} out of sync{role}")
+    let BrokerRow { leaders, out_of_sync, .. } = broker;
+    let replicas = format::plural(broker.replicas, "replica", "replicas");
+    format!("rack {rack}, leads {leaders} of {replicas}, {out_of_sync} out of sync{role}")
 }
 
 fn directory(dir: &LogDirDescription, theme: &Theme) -> (String, Style) {
@@ -68,7 +69,7 @@ fn directory(dir: &LogDirDescription, theme: &Theme) -> (String, Style) {
     let bytes = |n: i64| format::bytes(u64::try_from(n).unwrap_or(0));
     let logs = bytes(dir.replicas.iter().map(|replica| replica.size).sum());
     let fill = match (dir.used_percent(), dir.total_bytes) {
-        (Some(used), Some(total)) => format!("{used:.0} % of {} used, ", bytes(total)),
+        (Some(used), Some(total)) => format!("{used:.0}% of {} used, ", bytes(total)),
         _ => String::new(),
     };
     let style =

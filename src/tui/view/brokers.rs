@@ -32,11 +32,11 @@ pub(super) fn draw(model: &Model, theme: &Theme, area: Rect, buf: &mut Buffer) -
         let style = theme.health(r.health());
         let since = r.out.as_ref().map(|since| format!(" {}", format::since(since))).unwrap_or_default();
         let state = match (r.standing, r.failed_dirs) {
-            (BrokerStatus::Silent, _) => format!("no answer{since}"),
+            (BrokerStatus::Silent, _) => format!("unreachable{since}"),
             (BrokerStatus::Fenced, _) => format!("fenced{since}"),
             (BrokerStatus::Serves, 1..) => format::plural(r.failed_dirs, "log dir offline", "log dirs offline"),
             _ if r.out_of_sync > 0 => format!("{} out of sync", r.out_of_sync),
-            _ if !r.is_known => "not known".to_owned(),
+            _ if !r.is_known => "unknown".to_owned(),
             _ => "ok".to_owned(),
         };
         vec![
@@ -47,7 +47,7 @@ pub(super) fn draw(model: &Model, theme: &Theme, area: Rect, buf: &mut Buffer) -
             r.replicas.to_string().into(),
             Cell::from(r.out_of_sync.to_string()).styled(style),
             format::or_dash(r.log_bytes, format::bytes).into(),
-            format::or_dash(r.disk_used, |share| format!("{:.0} %", share * 100.0)).into(),
+            format::or_dash(r.disk_used, |share| format!("{:.0}%", share * 100.0)).into(),
             if r.controller { "controller" } else { format::EMPTY }.into(),
             Cell::from(state).styled(style),
         ]

@@ -1,4 +1,4 @@
-//! What is talked over with the person, below the rows that it is about.
+//! Draws the open dialog below the rows that it refers to.
 
 use ratatui::buffer::Buffer;
 use ratatui::layout::{Constraint, Layout, Rect};
@@ -12,10 +12,10 @@ use super::table::{Cell, Column, Table};
 use super::theme::Theme;
 use logbus_watch::rows::Health;
 
-/// The rows of a sheet that stay in sight on a short screen.
+/// Minimum number of preview rows that stay visible on a short screen.
 const LEAST_ROWS: usize = 4;
 
-/// What a talk shows: lines, rows in between, lines.
+/// The content of a dialog: text, an optional table, and more text.
 struct Page<'a> {
     title: String,
     keys: &'static str,
@@ -24,7 +24,7 @@ struct Page<'a> {
     below: Vec<(String, Style)>,
 }
 
-/// Draws it at the bottom of the area, and returns what is left above.
+/// Draws the dialog at the bottom of the area and returns the area above it.
 pub(super) fn draw(dialog: &Dialog, theme: &Theme, area: Rect, buf: &mut Buffer) -> Rect {
     let room = usize::from(area.width).saturating_sub(1);
     let page = page(dialog, theme, room);
@@ -36,7 +36,7 @@ pub(super) fn draw(dialog: &Dialog, theme: &Theme, area: Rect, buf: &mut Buffer)
     let [rest, mine] = Layout::vertical([Constraint::Fill(1), Constraint::Length(height)]).areas(area);
     let body = section(&page.title, page.keys, theme, mine, buf);
     let tall = |n: usize| Constraint::Length(u16::try_from(n).unwrap_or(u16::MAX));
-    // Where there is no room for all, the question counts.
+    // If space is short, the prompt takes priority.
     let [top, middle, bottom] =
         Layout::vertical([Constraint::Fill(1), tall(rows.min(usize::from(body.height))), tall(page.below.len())])
             .areas(Rect { height: body.height, ..body });
@@ -68,7 +68,7 @@ fn put(lines: &[(String, Style)], area: Rect, buf: &mut Buffer) {
 fn rows_of(sheet: &Sheet, at: usize, theme: &Theme, area: Rect, buf: &mut Buffer) {
     let last = sheet.columns.len().saturating_sub(1);
     let columns = sheet.columns.iter().enumerate().map(|(i, (title, is_number))| {
-        // The last one is a remark.
+        // The last column is a remark, so it is dropped first.
         let rank = if i == last && i > 0 { 9 } else { 0 };
         match (i, is_number) {
             (0, _) => Column::name(title, 0, 8),
@@ -85,7 +85,7 @@ fn page<'a>(dialog: &'a Dialog, theme: &Theme, room: usize) -> Page<'a> {
     let lines = |texts: &[String], style: Style| -> Vec<(String, Style)> {
         texts.iter().flat_map(|text| wrapped(std::slice::from_ref(text), room)).map(|line| (line, style)).collect()
     };
-    let plain = Page { title: String::new(), keys: "Esc closes", above: Vec::new(), sheet: None, below: Vec::new() };
+    let plain = Page { title: String::new(), keys: "Esc close", above: Vec::new(), sheet: None, below: Vec::new() };
     match dialog {
         Dialog::Choose { choices, at } => {
             let line = |(i, (key, act)): (usize, &(char, super::super::acts::Act))| {
@@ -93,42 +93,39 @@ fn page<'a>(dialog: &'a Dialog, theme: &Theme, room: usize) -> Page<'a> {
                 (format!("{mark}{key}  {}", act.text()), style)
             };
             let above = choices.iter().enumerate().map(line).collect();
-            Page { title: "Act".to_owned(), keys: "Enter shows what it would do  Esc closes", above, ..plain }
+            Page { title: "Actions".to_owned(), keys: "Enter preview  Esc close", above, ..plain }
         }
         Dialog::Time { group, text } => Page {
-            title: format!("Set group {group} to a time"),
-            keys: "Enter shows what it would do  Esc closes",
-            above: lines(
-                &["to the first record since 2026-11-22 14:00Z, yesterday 14:00Z, -2h, …".to_owned()],
-                theme.dim(),
-            ),
-            below: vec![(format!("since: {text}▏"), Style::new())],
+            title: format!("Reset group {group} to a time"),
+            keys: "Enter preview  Esc close",
+            above: lines(&["examples: 2026-11-22 14:00Z, yesterday 14:00Z, -2h".to_owned()], theme.dim()),
+            below: vec![(format!("time: {text}▏"), Style::new())],
             ..plain
         },
         Dialog::Offset { reading, text } => Page {
-            title: format!("Messages of {} from an offset", reading.topic),
-            keys: "Enter reads them  Esc closes",
+            title: format!("Read {} from an offset", reading.topic),
+            keys: "Enter read  Esc close",
             below: vec![(format!("offset: {text}▏"), Style::new())],
             ..plain
         },
         Dialog::Moment { text } => Page {
-            title: "To a moment of the recording".to_owned(),
-            keys: "Enter goes there  Esc closes",
+            title: "Jump to a time in the recording".to_owned(),
+            keys: "Enter jump  Esc close",
             above: lines(&["02:14, 02:14:07, 2026-11-22 02:14Z, -10m, +30s, …".to_owned()], theme.dim()),
             below: vec![(format!("time: {text}▏"), Style::new())],
             ..plain
         },
-        Dialog::LookingUp(act) => Page {
-            title: capital(&act.text()),
-            above: lines(&["looking up what that would do …".to_owned()], theme.dim()),
-            ..plain
-        },
+        Dialog::LookingUp(act) => {
+            Page {
+                title: capital(&act.text()), above: lines(&["loading preview …".to_owned()], theme.dim()), ..plain
+            }
+        }
         Dialog::Confirm { foreseen, typed, at } => {
-            let mut below = lines(&[format!("the same: {}", foreseen.command)], theme.dim());
+            let mut below = lines(&[format!("command: {}", foreseen.command)], theme.dim());
             below.extend(question(foreseen, typed, theme, room));
             Page {
                 title: format!("{}{}", capital(&foreseen.act.text()), if foreseen.plan.is_some() { "?" } else { "" }),
-                keys: "Esc leaves all as it is",
+                keys: "Esc cancel",
                 above: lines(&foreseen.says, Style::new()),
                 sheet: Some((&foreseen.sheet, *at)).filter(|(sheet, _)| !sheet.rows.is_empty()),
                 below,
@@ -136,29 +133,32 @@ fn page<'a>(dialog: &'a Dialog, theme: &Theme, room: usize) -> Page<'a> {
         }
         Dialog::Doing(act) => Page {
             title: capital(&act.text()),
-            above: lines(&["under way; what comes of it is told among the events, too".to_owned()], theme.dim()),
+            above: lines(&["running; the result will also appear on the Events tab".to_owned()], theme.dim()),
             ..plain
         },
         Dialog::Over { act, is_bad, lines: said } => {
             let style = theme.health(if *is_bad { Health::Broken } else { Health::Ok });
             let (first, rest) = said.split_at(said.len().min(1));
             let above = lines(first, style).into_iter().chain(lines(rest, Style::new())).collect();
-            Page { title: capital(&act.text()), keys: "any key closes", above, ..plain }
+            Page { title: capital(&act.text()), keys: "press any key to close", above, ..plain }
         }
     }
 }
 
-/// What is to be pressed to have it done.
+/// Returns the confirmation prompt.
 fn question(foreseen: &Foreseen, typed: &str, theme: &Theme, room: usize) -> Vec<(String, Style)> {
     let text = match (&foreseen.plan, foreseen.act.name_to_type()) {
         (None, _) => return vec![("nothing to do".to_owned(), theme.heading())],
-        (_, None) => "y does it".to_owned(),
+        (_, None) => "press y to confirm".to_owned(),
         (_, Some(name)) => {
             let typed = format!("{typed}▏");
-            let question = format!("type {name} and Enter to do it: ");
+            let question = format!("type {name} and press Enter to confirm: ");
             let joined = format!("{question}{typed}");
             if width(&joined) > room {
-                return vec![("type its name and Enter to do it:".to_owned(), theme.heading()), (typed, Style::new())];
+                return vec![
+                    ("type the name and press Enter to confirm:".to_owned(), theme.heading()),
+                    (typed, Style::new()),
+                ];
             }
             joined
         }

@@ -1,4 +1,4 @@
-//! The Events tab: what happened since `top` looks, as far back as it is kept.
+//! The Events tab: the most recent changes since `top` started.
 
 use ratatui::buffer::Buffer;
 use ratatui::layout::Rect;
@@ -22,7 +22,7 @@ pub(super) fn draw(model: &Model, theme: &Theme, area: Rect, buf: &mut Buffer) -
         vec![format::clock(r.incident.at).into(), text]
     };
     let body = section(&format!("Events ({})", rows.len()), &controls(model), theme, area, buf);
-    let empty = "nothing has changed since top looks";
+    let empty = "no events since top started";
     Table { columns: COLUMNS, rows: &rows, cells: &cells, selected: selected(model, &rows), empty }
         .draw(theme, body, buf)
 }

@@ -1,4 +1,4 @@
-//! What is wrong, by cause. Nothing of it is cut: what does not fit into a line goes on in the next one.
+//! The list of problems, grouped by cause. Long lines wrap and are never truncated.
 
 use ratatui::buffer::Buffer;
 use ratatui::layout::Rect;
@@ -9,7 +9,7 @@ use super::header::section;
 use super::theme::Theme;
 use logbus_watch::findings::Finding;
 
-/// The lines of all findings.
+/// Returns the lines of all findings.
 pub(super) fn lines(findings: &[Finding], theme: &Theme, room: usize) -> Vec<(String, Style)> {
     let mut lines = Vec::new();
     for finding in findings {
@@ -25,9 +25,15 @@ pub(super) fn lines(findings: &[Finding], theme: &Theme, room: usize) -> Vec<(St
     lines
 }
 
-/// Draws them below a rule.
+/// Draws the findings below a section rule.
 pub(super) fn draw(lines: &[(String, Style)], causes: usize, theme: &Theme, area: Rect, buf: &mut Buffer) {
-    let body = section(&format!("What is wrong ({causes})"), "3 ! shows the partitions", theme, area, buf);
+    let body = section(
+        &logbus_watch::format::plural(causes, "problem", "problems"),
+        "press 3 then ! for the partitions",
+        theme,
+        area,
+        buf,
+    );
     let (height, room) = (usize::from(body.height), usize::from(body.width).saturating_sub(1));
     if room == 0 {
         return;
@@ -37,6 +43,6 @@ pub(super) fn draw(lines: &[(String, Style)], causes: usize, theme: &Theme, area
         buf.set_stringn(body.x + 1, body.y + y as u16, line, room, *style);
     }
     if lines.len() > height && height > 0 {
-        buf.set_stringn(body.x + 1, body.y + shown as u16, "… more than fits: logbus health", room, theme.dim());
+        buf.set_stringn(body.x + 1, body.y + shown as u16, "… run `logbus health` to see the rest", room, theme.dim());
     }
 }

@@ -1,4 +1,4 @@
-//! The last line: what came of the last act, else which keys go with the rows in front.
+//! The footer: the outcome of the last operation, or else the keys for the current view.
 
 use ratatui::buffer::Buffer;
 use ratatui::layout::Rect;
@@ -9,16 +9,16 @@ use super::header::WIDE;
 use super::theme::Theme;
 use logbus_watch::rows::Health;
 
-/// Screens of fewer lines need them all for rows.
+/// Minimum height for a footer. Shorter screens need every line for rows.
 const LEAST_HEIGHT: u16 = 8;
-/// For so many milliseconds it is news what came of an act.
+/// How long the outcome of an operation stays in the footer.
 const NEWS_MS: i64 = 15_000;
 
 const HELP: &str = "? help";
-/// What moves a recording; the keys of its rows are those of a live cluster, but for acts.
-const REPLAY: &str = "Space stop, run  , . a look  [ ] a minute  n N event  t time  + - speed";
+/// The replay keys. Row keys work as on a live cluster, except for operations.
+const REPLAY: &str = "Space pause  , . step  [ ] minute  n N event  t time  + - speed";
 
-/// Draws it and returns what is left above.
+/// Draws the footer and returns the area above it.
 pub(super) fn draw(model: &Model, theme: &Theme, area: Rect, buf: &mut Buffer) -> Rect {
     if area.height < LEAST_HEIGHT || area.width < 2 {
         return area;
@@ -34,7 +34,7 @@ pub(super) fn draw(model: &Model, theme: &Theme, area: Rect, buf: &mut Buffer) -
     Rect { height, ..area }
 }
 
-/// As many keys as there is room for, and on a narrow screen at its end the one that shows all.
+/// Returns as many key hints as fit. On a narrow screen, the last one is the help key.
 fn fitting(model: &Model, room: u16) -> String {
     let keys = if model.replay.is_some() { REPLAY } else { keys(model) };
     if room >= WIDE {
@@ -51,24 +51,24 @@ fn fitting(model: &Model, room: u16) -> String {
 
 fn keys(model: &Model) -> &'static str {
     match &model.ui.open {
-        Some(Open::Broker(_)) => return "Esc back  a drain, clear throttles  / filter  s sort",
-        Some(Open::Records(_)) => return "Enter shows it whole  o from an offset  / search  s sort  Esc back",
+        Some(Open::Broker(_)) => return "Esc back  a drain, remove throttles  / filter  s sort",
+        Some(Open::Records(_)) => return "Enter details  o go to offset  / search  s sort  Esc back",
         Some(Open::Record(..)) => return "↑ ↓ scroll  Esc back",
         Some(Open::Topic(_)) => return "Esc back  Enter messages  a elect leader, cancel move, delete topic  / filter",
         Some(Open::Group(_)) | None => {}
     }
     match model.ui.screen {
-        Screen::Overview => "Enter its partitions  a reset offsets, delete group  / filter  s sort",
+        Screen::Overview => "Enter partitions  a reset offsets, delete group  / filter  s sort",
         Screen::Groups if model.ui.group().is_some() => {
             "Esc back  m next messages  a reset offsets, delete group  / filter  s sort"
         }
-        Screen::Groups => "Enter its partitions  a reset offsets, delete group  / filter  s sort",
-        Screen::Topics => "Enter its partitions  m messages  a elect leaders, delete topic  / filter",
+        Screen::Groups => "Enter partitions  a reset offsets, delete group  / filter  s sort",
+        Screen::Topics => "Enter partitions  m messages  a elect leaders, delete topic  / filter",
         Screen::Partitions => "Enter messages  a elect leader, cancel move, delete topic  / filter  s sort",
-        Screen::Brokers => "Enter details  a drain, clear throttles  / filter  s sort",
-        Screen::Moves => "a cancel moves, clear throttles  / filter  s sort",
-        Screen::Quorum => "s sort  / filter  ! only who does not follow",
-        Screen::Events => "↑ ↓ scroll  / filter  ! only what got worse",
-        Screen::Transactions => "s sort  / filter  does one hang? try logbus explain lso",
+        Screen::Brokers => "Enter details  a drain, remove throttles  / filter  s sort",
+        Screen::Moves => "a cancel moves, remove throttles  / filter  s sort",
+        Screen::Quorum => "s sort  / filter  ! problems only",
+        Screen::Events => "↑ ↓ scroll  / filter  ! problems only",
+        Screen::Transactions => "s sort  / filter  for hanging transactions: logbus explain lso",
     }
 }

@@ -1,4 +1,4 @@
-//! The Groups tab: a row a group, or, with a group open, a row a partition of it.
+//! The Groups tab: one row per group, or one row per partition of the open group.
 
 use ratatui::buffer::Buffer;
 use ratatui::layout::Rect;
@@ -47,29 +47,29 @@ pub(super) fn draw(model: &Model, shown: Shown, theme: &Theme, area: Rect, buf: 
     table(model, &rows, theme, body, buf)
 }
 
-/// The row of the cursor.
+/// Returns the index of the selected row.
 pub(super) fn selected<R: Row>(model: &Model, rows: &[R]) -> Option<usize> {
     let cursor = &model.ui.cursor[model.ui.screen.index()];
     let key = cursor.key.as_deref();
     Some(rows.iter().position(|r| Some(r.key().as_str()) == key).unwrap_or(cursor.index))
 }
 
-/// The table alone, for the overview.
+/// Draws only the table, for the overview.
 pub(super) fn table(model: &Model, rows: &[GroupRow], theme: &Theme, area: Rect, buf: &mut Buffer) -> usize {
     let selected = selected(model, rows);
     let is_told = model.picture.is_fresh(Part::Groups) && out_of_sight(&model.picture) == 0;
-    let empty = if is_told { "no consumer groups" } else { "no group is told of" };
+    let empty = if is_told { "no consumer groups" } else { "no groups reported (the list may be incomplete)" };
     let spark = if area.width >= 150 { 30 } else { 10 };
     let cells = |r: &GroupRow| -> Vec<Cell> {
         let style = theme.health(r.health());
         let drains = match (r.lag, r.rate_in.zip(r.rate_out), r.drains_in_ms) {
-            // A group that keeps up has no backlog: its lag is the distance between commits.
+            // A group that keeps up has no backlog: its lag is only the records since its last commit.
             _ if r.verdict.doing == Doing::Ok => format::EMPTY.to_owned(),
             (Some(0) | None, ..) | (_, None, _) => format::EMPTY.to_owned(),
             (_, _, Some(ms)) => format::duration_ms(ms),
             (_, _, None) => "never".to_owned(),
         };
-        // The reason is for the wide screen; the narrow one has the numbers.
+        // Only a wide screen has space for the reason.
         let verdict = if area.width < 120 { r.verdict.short.clone() } else { r.verdict.text.clone() };
         let lag = |lag| format!("{}{}", if r.is_partial { "≥" } else { "" }, format::count(lag));
         vec![
@@ -113,6 +113,12 @@ fn open(model: &Model, group: &str, theme: &Theme, area: Rect, buf: &mut Buffer)
     let title = format!("Groups › {group}: {about}");
     let body = section(&title, &controls(model), theme, area, buf);
     let selected = selected(model, &rows);
-    Table { columns: OPEN_COLUMNS, rows: &rows, cells: &cells, selected, empty: "no commits and no assignment" }
-        .draw(theme, body, buf)
+    Table {
+        columns: OPEN_COLUMNS,
+        rows: &rows,
+        cells: &cells,
+        selected,
+        empty: "no committed offsets and no assigned partitions",
+    }
+    .draw(theme, body, buf)
 }

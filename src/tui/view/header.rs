@@ -1,4 +1,4 @@
-//! The lines around every screen: where we are, how it goes, the tabs, section rules, and what could not be asked.
+//! The parts that all screens share: cluster summary, status line, tabs, section rules and warnings about missing data.
 
 use std::collections::BTreeSet;
 
@@ -10,6 +10,7 @@ use super::super::model::{Model, Screen};
 use super::super::orders;
 use super::super::text::{shorten, width};
 use super::theme::Theme;
+use logbus_watch::findings::findings;
 use logbus_watch::findings::{lacking, lacking_of, named, no_controller};
 use logbus_watch::format;
 use logbus_watch::partition::Trust;
@@ -17,16 +18,16 @@ use logbus_watch::parts::Part as Source;
 use logbus_watch::rows::{Health, Sum, Totals};
 use logbus_watch::samples::BrokerStatus;
 
-/// From this width on there is room for more than what matters.
+/// Minimum width at which optional information is shown.
 pub(super) const WIDE: u16 = 100;
 
-/// A run of words; the highest rank is left out first when the line is short of room.
+/// A rank, a text and its style. If the line is too long, the highest rank is dropped first.
 struct Part(u8, String, Style);
 
-/// Draws the head lines and returns what is left below.
+/// Draws the header and returns the area below it.
 pub(super) fn draw(model: &Model, totals: &Totals, theme: &Theme, area: Rect, buf: &mut Buffer) -> Rect {
     let (left, mut right) = state(model, theme, totals);
-    // On a narrow screen the last line has it.
+    // On a narrow screen, the footer shows the help key.
     right.retain(|_| area.width >= WIDE);
     let lines = [identity(model, theme, totals), (left, right)];
     let mut rest = area;
@@ -50,7 +51,7 @@ fn identity(model: &Model, theme: &Theme, totals: &Totals) -> (Vec<Part>, Vec<Pa
     let mut right = Vec::new();
     if !s.brokers.is_empty() {
         let mut brokers = format::plural(s.brokers.len(), "broker", "brokers");
-        for (n, what) in [(totals.silent, "silent"), (totals.fenced, "fenced")] {
+        for (n, what) in [(totals.silent, "unreachable"), (totals.fenced, "fenced")] {
             if n > 0 {
                 brokers.push_str(&format!(", {n} {what}"));
             }
@@ -68,11 +69,11 @@ fn identity(model: &Model, theme: &Theme, totals: &Totals) -> (Vec<Part>, Vec<Pa
         left.push(Part(3, format!("out {}", rate(totals.rate_out)), Style::new()));
     }
     if let Some(replay) = &model.replay {
-        // It is not now, and may not have been today.
-        let pace = if model.ui.frozen { "stopped at".to_owned() } else { format!("replay ×{}", replay.speed) };
+        // Show the date too, because the recording may be from another day.
+        let pace = if model.ui.frozen { "paused at".to_owned() } else { format!("replay ×{}", replay.speed) };
         right.push(Part(0, format!("{pace} {}", format::time(model.picture.now)), theme.health(Health::AtRisk)));
     } else if model.ui.frozen {
-        // Who looks at a standing screen has to know it.
+        // The user must be able to see that the screen is frozen.
         right.push(Part(0, format!("frozen at {}", format::clock(model.picture.now)), theme.health(Health::AtRisk)));
     } else {
         if model.tape == Some(true) {
@@ -86,10 +87,10 @@ fn identity(model: &Model, theme: &Theme, totals: &Totals) -> (Vec<Part>, Vec<Pa
     (left, right)
 }
 
-/// A sum of rates; one that lacks something is at least that.
+/// Formats a sum of rates. A partial sum is shown as a lower bound.
 fn rate(sum: Sum) -> String {
     let least = if sum.is_partial { "≥" } else { "" };
-    // At least nothing is nothing known.
+    // A lower bound of zero carries no information.
     let known = sum.known.filter(|known| *known > 0.0 || !sum.is_partial);
     format::or_dash(known, |known| format!("{least}{}/s", format::rate(known)))
 }
@@ -98,7 +99,7 @@ fn pace(ms: u64) -> String {
     if ms < 1000 { format!("{ms}ms") } else { format::duration_ms(ms) }
 }
 
-/// How it goes, or who does not answer: before that is known, nothing is said to be well.
+/// Returns the status line. It never reports a healthy cluster from stale or missing data.
 fn state(model: &Model, theme: &Theme, t: &Totals) -> (Vec<Part>, Vec<Part>) {
     let help = vec![Part(9, "? help  q quit".to_owned(), theme.dim())];
     let mut left: Vec<Part> =
@@ -114,34 +115,37 @@ fn state(model: &Model, theme: &Theme, t: &Totals) -> (Vec<Part>, Vec<Part>) {
             let style = if n > 0 { theme.health(worst) } else { theme.dim() };
             Part(rank, format!("{n} {words}"), style)
         };
-        // Beside a cause the counts are for those who have the room.
+        // Next to a cause, the counts are shown only if there is space.
         let rank = if left.is_empty() { 0 } else { 4 };
         left.push(part(rank, tally.under_replicated, "under-replicated", Health::AtRisk));
         left.push(part(rank, tally.offline, "offline", Health::Broken));
         left.push(part(rank + 2, tally.under_min_isr, "under min ISR", Health::Broken));
         left.push(match t.groups_not_known {
-            n @ 1.. if t.groups_behind == 0 => part(rank + 1, n, "groups not known", Health::AtRisk),
+            n @ 1.. if t.groups_behind == 0 => part(rank + 1, n, "groups unknown", Health::AtRisk),
             _ => part(rank + 1, t.groups_behind, behind, Health::AtRisk),
         });
     } else if !left.is_empty() {
-        // Who is missing has been said.
+        // The line already names the unreachable nodes.
     } else if !is_told {
         if !model.picture.snapshot.topics.is_empty() {
-            left.push(Part(0, "? not known yet whether all is well".to_owned(), theme.dim()));
+            left.push(Part(0, "? Status unknown".to_owned(), theme.dim()));
         }
         return (left, help);
     } else {
         let all = match t.partitions {
             0 => "no partitions yet".to_owned(),
-            1 => "1 partition, in sync".to_owned(),
+            1 => "1 partition in sync".to_owned(),
             n => format!("all {} partitions in sync", format::grouped(n as u64)),
         };
         let groups = match t.groups_not_known {
-            0 => "no group behind".to_owned(),
-            1 => "1 group not known yet".to_owned(),
-            n => format!("{n} groups not known yet"),
+            0 => "no groups behind".to_owned(),
+            1 => "1 group unknown".to_owned(),
+            n => format!("{n} groups unknown"),
         };
-        return (vec![Part(0, format!("✓ {all}"), Style::new()), Part(1, groups, theme.dim())], help);
+        let is_healthy =
+            t.groups_not_known == 0 && findings(&model.picture).is_empty() && lacking(&model.picture).is_empty();
+        let status = if is_healthy { format!("✓ Healthy: {all}") } else { format!("✓ {all}") };
+        return (vec![Part(0, status, Style::new()), Part(1, groups, theme.dim())], help);
     }
     if let Some(first) = left.first_mut() {
         first.1.insert_str(0, "⚠ ");
@@ -149,27 +153,27 @@ fn state(model: &Model, theme: &Theme, t: &Totals) -> (Vec<Part>, Vec<Part>) {
     (left, help)
 }
 
-/// Who should answer and does not, and since when.
+/// Describes the brokers and the controller that are unreachable, and for how long.
 fn missing(model: &Model) -> Vec<String> {
     let s = &model.picture.snapshot;
     if let Some(since) = model.picture.seen.deaf() {
         if s.brokers.is_empty() {
             return vec![since.why.clone()];
         }
-        let shown = "shown is what was known then".to_owned();
-        return vec![format!("nobody answers {}", format::since(since)), shown];
+        let shown = "showing the last known state".to_owned();
+        return vec![format!("cluster unreachable {}", format::since(since)), shown];
     }
     let mut said: Vec<String> = s.leaderless.iter().map(no_controller).collect();
     let silent = s.brokers.iter().filter(|b| b.standing == BrokerStatus::Silent);
     let ids: BTreeSet<i32> = silent.clone().map(|b| b.id).collect();
     if let Some(since) = silent.filter_map(|b| b.out.as_ref()).map(|since| since.at).min() {
         let ms = u64::try_from(model.picture.now - since).unwrap_or(0).max(1_000);
-        said.push(format!("{}: no answer for {}", named(&ids), format::duration_ms(ms)));
+        said.push(format!("{} unreachable for {}", named(&ids), format::duration_ms(ms)));
     }
     said
 }
 
-/// The tabs: with all of their names, with short ones, or with that of the tab in front alone.
+/// Draws the tabs with full titles, short titles or only the active tab's title, whichever fits.
 fn tabs(front: Screen, theme: &Theme, area: Rect, buf: &mut Buffer) {
     let label = |name: &dyn Fn(Screen) -> &'static str| {
         Screen::ALL.map(|screen| format!("{} {}", screen.index() + 1, name(screen)).trim_end().to_owned())
@@ -188,7 +192,7 @@ fn tabs(front: Screen, theme: &Theme, area: Rect, buf: &mut Buffer) {
         let is_front = *screen == front;
         let (text, style) =
             if is_front { (format!("[{label}]"), theme.heading()) } else { (label.clone(), Style::new()) };
-        // A bracket stands in the gap, which may be a single cell on both sides.
+        // The brackets are drawn in the gaps, which may be only one cell wide.
         let at = x + usize::from(!is_front);
         if at < room {
             buf.set_stringn(area.x + at as u16, area.y, text, room - at, style);
@@ -197,17 +201,17 @@ fn tabs(front: Screen, theme: &Theme, area: Rect, buf: &mut Buffer) {
     }
 }
 
-/// What to say where there are no rows of a part that is asked for only while its tab is in front.
+/// Returns the placeholder for an empty table whose part is polled only while its tab is active.
 pub(super) fn nothing(model: &Model, none: &str) -> String {
     let Some(part) = model.ui.screen.needs() else { return none.to_owned() };
     match (model.picture.seen.failing(part), model.picture.seen.last(part)) {
-        (Some(since), _) => format!("not known: {}", since.why),
-        (None, None) => "asking …".to_owned(),
+        (Some(since), _) => format!("cannot load: {}", since.why),
+        (None, None) => "loading …".to_owned(),
         (None, Some(_)) => none.to_owned(),
     }
 }
 
-/// Draws one line: `left` from the left, `right` to the right edge, leaving out by rank until both fit.
+/// Draws `left` left-aligned and `right` right-aligned, dropping segments by rank until both fit.
 fn line(mut left: Vec<Part>, mut right: Vec<Part>, area: Rect, buf: &mut Buffer) {
     let gap = if area.width < 100 { 2 } else { 3 };
     let total = |parts: &[Part]| parts.iter().map(|p| width(&p.1)).sum::<usize>() + gap * parts.len().saturating_sub(1);
@@ -237,7 +241,7 @@ fn put(parts: &[Part], mut x: usize, gap: usize, area: Rect, buf: &mut Buffer) {
     }
 }
 
-/// As many pieces of a remark as there is room for: hints go first, and what narrows the rows in sight is always said.
+/// Returns the pieces of a remark that fit. Hints are dropped first, and active filters are never dropped.
 fn fitting(remark: &str, room: usize) -> String {
     let is_said = |piece: &&str| *piece == FAULTS_ONLY || piece.starts_with('/') && *piece != FILTER;
     let mut pieces: Vec<&str> = remark.split(GAP).collect();
@@ -249,7 +253,7 @@ fn fitting(remark: &str, room: usize) -> String {
     pieces.join(GAP)
 }
 
-/// A rule with a title at its left and a remark at its right; returns what is below.
+/// Draws a rule with a title on the left and a remark on the right. Returns the area below it.
 pub(super) fn section(title: &str, remark: &str, theme: &Theme, area: Rect, buf: &mut Buffer) -> Rect {
     if area.height == 0 || area.width == 0 {
         return area;
@@ -268,13 +272,13 @@ pub(super) fn section(title: &str, remark: &str, theme: &Theme, area: Rect, buf:
     Rect { y: area.y + 1, height: area.height - 1, ..area }
 }
 
-/// What stands between the pieces of a remark.
+/// Separator between the pieces of a remark.
 const GAP: &str = "  ";
-const FAULTS_ONLY: &str = "faults only";
-/// A hint, where nothing is filtered.
+const FAULTS_ONLY: &str = "problems only";
+/// The hint shown when no filter is set.
 const FILTER: &str = "/ filter";
 
-/// The order and the filter of the table in front, for the right end of its rule.
+/// Returns the sort order and filter of the active table, for the right end of its rule.
 pub(super) fn controls(model: &Model) -> String {
     let ui = &model.ui;
     let (_, title, descending) = orders::sort_of(model);
@@ -291,20 +295,20 @@ pub(super) fn controls(model: &Model) -> String {
     words
 }
 
-/// What to say before the first answer.
+/// Draws the placeholder shown before the first response.
 pub(super) fn waiting(model: &Model, theme: &Theme, area: Rect, buf: &mut Buffer) {
     let words = match model.picture.seen.deaf() {
-        Some(_) => format!("no answer yet from {}; asking again", model.bootstrap),
-        None => format!("asking {} …", model.bootstrap),
+        Some(_) => format!("no response from {} yet; retrying", model.bootstrap),
+        None => format!("connecting to {} …", model.bootstrap),
     };
     if area.height > 1 && area.width > 1 {
         buf.set_stringn(area.x + 1, area.y + 1, words, usize::from(area.width) - 1, theme.dim());
     }
 }
 
-/// What is old on this screen and what could not be had, on the last lines; returns what is above.
+/// Draws warnings about stale and missing data at the bottom. Returns the area above them.
 pub(super) fn gaps(model: &Model, theme: &Theme, area: Rect, buf: &mut Buffer) -> Rect {
-    // Each on its own line, as far as they leave room for the screen.
+    // One line each, up to a quarter of the height.
     let said: Vec<String> = untold(model).into_iter().take(usize::from(area.height / 4)).collect();
     if said.is_empty() || area.width < 2 {
         return area;
@@ -316,7 +320,7 @@ pub(super) fn gaps(model: &Model, theme: &Theme, area: Rect, buf: &mut Buffer) -
     Rect { height: above, ..area }
 }
 
-/// Parts that are old, since when, and what the last answers lacked.
+/// Returns the warnings about stale parts and about data missing from the last responses.
 fn untold(model: &Model) -> Vec<String> {
     let is_old = |part: &Source| !model.picture.is_fresh(*part);
     let needs = model.ui.screen.needs();
@@ -328,10 +332,10 @@ fn untold(model: &Model) -> Vec<String> {
     let (names, since): (Vec<&str>, Vec<i64>) = old.unzip();
     let mut said: Vec<String> = model.replay.iter().flat_map(|replay| replay.damage.iter().cloned()).collect();
     if model.tape == Some(false) {
-        said.push("what is seen is not recorded any more: leave to see why".to_owned());
+        said.push("recording failed: quit to see the error".to_owned());
     }
     if let Some(since) = since.into_iter().min() {
-        said.push(format!("old, of {}: {}", format::clock(since), names.join(", ")));
+        said.push(format!("stale since {}: {}", format::clock(since), names.join(", ")));
     }
     said.extend(lacking(&model.picture));
     said.extend(needs.into_iter().flat_map(|part| lacking_of(&model.picture, part)));

@@ -1,4 +1,4 @@
-//! The help page: the table of keys, and what the words mean.
+//! The help page: key bindings and column descriptions.
 
 use ratatui::buffer::Buffer;
 use ratatui::layout::Rect;
@@ -9,15 +9,15 @@ use super::header::section;
 use super::theme::Theme;
 
 const WORDS: &[(&str, &str)] = &[
-    ("IN/S", "records a second that arrive, over the last 10 s"),
-    ("OUT/S", "records a second that the group commits, over the last 10 s"),
-    ("LAG TIME", "age of the oldest record that is not consumed yet, by its timestamp"),
-    ("DRAINS IN", "lag / (out - in): when the backlog is gone at these rates"),
-    ("OUT", "replicas that are not in sync with the leader"),
+    ("IN/S", "records produced per second, over the last 10s"),
+    ("OUT/S", "records committed by the group per second, over the last 10s"),
+    ("LAG TIME", "age of the oldest unconsumed record, by its timestamp"),
+    ("DRAINS IN", "time to catch up at the current rates: lag / (out - in)"),
+    ("OUT", "replicas that are out of sync with the leader"),
 ];
 
 pub(super) fn draw(is_replay: bool, theme: &Theme, area: Rect, buf: &mut Buffer) {
-    let body = section("Help", "any key closes", theme, area, buf);
+    let body = section("Help", "press any key to close", theme, area, buf);
     let keys = bindings(is_replay).map(|b| (b.label, b.does));
     for (i, (label, does)) in keys.chain([("", "")]).chain(WORDS.iter().copied()).enumerate() {
         if i >= usize::from(body.height) || body.width < 2 {

@@ -1,4 +1,4 @@
-//! What the made-up cluster of the tests tells only while somebody looks: a drain, a quorum, open transactions.
+//! Test data that is fetched only on demand: detail views, a drain, the quorum and open transactions.
 
 use logbus_model::ErrorCode;
 use logbus_model::Uuid;
@@ -13,7 +13,7 @@ use super::super::model::Model;
 use super::super::update::{Event, Key, update};
 use super::tests::press;
 
-/// Things that are open, each under its keys, with what was told of them.
+/// Returns the detail views with their data, each labelled with the keys that open it.
 pub(super) fn opened(watched: &Model) -> Vec<(&'static str, Model)> {
     let set = |(name, value, place): (&str, &str, &'static str)| Setting {
         name: name.to_owned(),
@@ -66,7 +66,7 @@ pub(super) fn opened(watched: &Model) -> Vec<(&'static str, Model)> {
     ]
 }
 
-/// The answers at `now`, `seconds` after the moves began.
+/// Returns the on-demand responses at `now`, `seconds` after the reassignments started.
 pub(super) fn on_demand(now: i64, seconds: u64) -> [(Part, Look); 3] {
     let moving = |partition: i32, done: u64| PartitionProgress {
         topic: "clicks".to_owned(),

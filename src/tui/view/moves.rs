@@ -1,4 +1,4 @@
-//! The Moves tab: what moves where, how far it is, and how long it takes.
+//! The Moves tab: reassignments, their progress and the time left.
 
 use ratatui::buffer::Buffer;
 use ratatui::layout::Rect;
@@ -41,23 +41,23 @@ pub(super) fn draw(model: &Model, theme: &Theme, area: Rect, buf: &mut Buffer) -
             format::bytes(p.total_bytes).into(),
             format::or_dash(percent, |n| n.to_string()).into(),
             format::or_dash(r.rate, format::byte_rate).into(),
-            left.unwrap_or_else(|| if r.rate.is_some() { "stands" } else { format::EMPTY }.to_owned()).into(),
+            left.unwrap_or_else(|| if r.rate.is_some() { "stalled" } else { format::EMPTY }.to_owned()).into(),
         ]
     };
     let title = format!("Moves ({}){}", rows.len(), sum(model));
     let body = section(&title, &controls(model), theme, area, buf);
-    let empty = nothing(model, "nothing is moving");
+    let empty = nothing(model, "no reassignments in progress");
     Table { columns: COLUMNS, rows: &rows, cells: &cells, selected: selected(model, &rows), empty: &empty }
         .draw(theme, body, buf)
 }
 
-/// All moves together: `: 1.2 GiB of 4.0 GiB, 50 MB/s, 1m10s left`.
+/// Returns the totals of all reassignments: `: 1.2 GiB of 4.0 GiB, 50 MB/s, 1m10s left`.
 fn sum(model: &Model) -> String {
     let moves = model.picture.snapshot.moves.as_ref().filter(|moves| !moves.partitions.is_empty());
     let Some(moves) = moves else { return String::new() };
     let (done, total) = (format::bytes(moves.done_bytes()), format::bytes(moves.total_bytes()));
     let Some(rate) = model.picture.history.moved() else { return format!(": {done} of {total}") };
     let left = moves.time_left(rate).map(|left| u64::try_from(left.as_millis()).unwrap_or(u64::MAX));
-    let left = left.map_or_else(|| "no end in sight".to_owned(), |ms| format!("{} left", format::duration_ms(ms)));
+    let left = left.map_or_else(|| "time left unknown".to_owned(), |ms| format!("{} left", format::duration_ms(ms)));
     format!(": {done} of {total}, {}, {left}", format::byte_rate(rate))
 }

@@ -1,4 +1,4 @@
-//! The Overview: what is wrong and why, who lags, where the traffic goes, what changed.
+//! The Overview tab: problems, lagging groups, the busiest topics and recent events.
 
 use ratatui::buffer::Buffer;
 use ratatui::layout::{Constraint, Layout, Rect};
@@ -15,7 +15,7 @@ use logbus_watch::findings::findings;
 use logbus_watch::format;
 use logbus_watch::rows::{Health, TopicRow};
 
-/// From this width on, topics stand beside the events instead of above them.
+/// Minimum width at which topics are drawn beside the events instead of above them.
 const TWO_COLUMNS: u16 = 150;
 
 pub(super) fn draw(model: &Model, shown: Shown, theme: &Theme, area: Rect, buf: &mut Buffer) -> usize {
@@ -24,13 +24,13 @@ pub(super) fn draw(model: &Model, shown: Shown, theme: &Theme, area: Rect, buf: 
     let group_rows = Shown { topics: Vec::new(), groups }.groups(model);
     let found = findings(&model.picture);
     let lines = causes::lines(&found, theme, usize::from(area.width).saturating_sub(1));
-    // Causes come first, and have all the room they need up to half of the screen.
+    // Problems come first and may take up to half of the screen.
     let wanted = if lines.is_empty() { 0 } else { (lines.len() as u16).saturating_add(1).min(area.height / 2) };
     let [wrong, area] = Layout::vertical([Constraint::Length(wanted), Constraint::Fill(1)]).areas(area);
     if wanted > 0 {
         causes::draw(&lines, found.len(), theme, wrong, buf);
     }
-    // A rule, a header and the rows: as many as there are, up to under half of the screen.
+    // A rule, a header and the rows, limited to just under half of the screen.
     let wanted = (group_rows.len().max(1) as u16).saturating_add(2);
     let [top, bottom] =
         Layout::vertical([Constraint::Length(wanted.min(area.height * 9 / 20)), Constraint::Fill(1)]).areas(area);
@@ -43,7 +43,7 @@ pub(super) fn draw(model: &Model, shown: Shown, theme: &Theme, area: Rect, buf: 
         draw_topics(topics, theme, left, buf);
         draw_incidents(model, theme, right, buf);
     } else {
-        // What topics leave over is theirs, too.
+        // Events also get the space that the topics do not need.
         let wanted = u16::try_from(topics.len()).unwrap_or(u16::MAX).saturating_add(2);
         let room = bottom.height.saturating_sub(wanted).max(bottom.height / 3);
         let log_height = (model.picture.incidents.len() as u16).saturating_add(1).min(room);

@@ -59,20 +59,20 @@ pub(super) fn draw(model: &Model, theme: &Theme, area: Rect, buf: &mut Buffer) -
         .draw(theme, body, buf)
 }
 
-/// What is set on the open topic, above its partitions; returns what is left below.
+/// Draws the configs of the open topic above its partitions. Returns the area below them.
 fn set(model: &Model, theme: &Theme, area: Rect, buf: &mut Buffer) -> Rect {
     let Some(Open::Topic(_)) = &model.ui.open else { return area };
     let said = match model.details.as_ref().and_then(|details| details.answer.as_ref()) {
-        Some(Ok(Answer::Topic(settings))) if settings.is_empty() => vec!["every setting is the default".to_owned()],
+        Some(Ok(Answer::Topic(settings))) if settings.is_empty() => vec!["all configs have default values".to_owned()],
         Some(Ok(Answer::Topic(settings))) => {
             let one = |s: &Setting| format!("{}={}", s.name, s.value.as_deref().unwrap_or("(secret)"));
-            std::iter::once("set:".to_owned()).chain(settings.iter().map(one)).collect()
+            std::iter::once("configs:".to_owned()).chain(settings.iter().map(one)).collect()
         }
-        Some(Err(why)) => vec![format!("settings are not known: {why}")],
-        _ => vec!["asking for its settings …".to_owned()],
+        Some(Err(why)) => vec![format!("cannot describe configs: {why}")],
+        _ => vec!["loading configs …".to_owned()],
     };
     let room = usize::from(area.width).saturating_sub(1);
-    // The partitions are what the screen is for.
+    // Leave most of the screen for the partitions.
     let lines: Vec<String> = wrapped(&said, room).into_iter().take(usize::from(area.height / 3)).collect();
     for (line, y) in lines.iter().zip(area.y..) {
         if room > 0 {

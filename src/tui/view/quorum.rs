@@ -1,4 +1,4 @@
-//! The Quorum tab: who keeps the metadata, who leads, and who follows how closely.
+//! The Quorum tab: the leader, voters and observers of the metadata log, and their lag.
 
 use ratatui::buffer::Buffer;
 use ratatui::layout::Rect;
@@ -29,7 +29,7 @@ pub(super) fn draw(model: &Model, theme: &Theme, area: Rect, buf: &mut Buffer) -
     let ago = |ms: Option<u64>| format::or_dash(ms, |ms| format!("{} ago", format::duration_ms(ms)));
     let cells = |r: &QuorumRow| -> Vec<Cell> {
         let end = u64::try_from(r.replica.log_end_offset).ok();
-        let state = if r.is_current { "ok" } else { "does not follow" };
+        let state = if r.is_current { "ok" } else { "not following" };
         vec![
             r.replica.id.to_string().into(),
             r.role.into(),
@@ -44,13 +44,13 @@ pub(super) fn draw(model: &Model, theme: &Theme, area: Rect, buf: &mut Buffer) -
     let about = model.picture.snapshot.quorum.as_ref().map_or_else(String::new, |quorum| {
         let voters = format::plural(quorum.voters.len(), "voter", "voters");
         if quorum.is_led() {
-            format!(": {} leads epoch {}, {voters}", quorum.leader_id, quorum.leader_epoch)
+            format!(": leader {}, epoch {}, {voters}", quorum.leader_id, quorum.leader_epoch)
         } else {
-            format!(": nobody leads, {voters}")
+            format!(": no leader, {voters}")
         }
     });
     let body = section(&format!("Quorum{about}"), &controls(model), theme, area, buf);
-    let empty = nothing(model, "no replica of the metadata log is told of");
+    let empty = nothing(model, "no metadata log replicas reported");
     Table { columns: COLUMNS, rows: &rows, cells: &cells, selected: selected(model, &rows), empty: &empty }
         .draw(theme, body, buf)
 }

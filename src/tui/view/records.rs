@@ -1,4 +1,4 @@
-//! Records that were read, and one of them whole.
+//! The list of records, and the detail view of one record.
 
 use ratatui::buffer::Buffer;
 use ratatui::layout::Rect;
@@ -21,7 +21,7 @@ const COLUMNS: &[Column] = &[
     Column::number("HEADERS", 6),
     Column::words("VALUE", 0, 20),
 ];
-/// So much of a value can be seen on the widest line.
+/// Maximum number of characters of a value that the widest screen can show.
 const SEEN: usize = 500;
 
 pub(super) fn draw(model: &Model, reading: &Reading, theme: &Theme, area: Rect, buf: &mut Buffer) -> usize {
@@ -42,20 +42,20 @@ pub(super) fn draw(model: &Model, reading: &Reading, theme: &Theme, area: Rect, 
         ]
     };
     let place = reading.partition.map_or_else(|| reading.topic.clone(), |p| format!("{}-{p}", reading.topic));
-    let from = reading.from.map_or_else(|| "the last".to_owned(), |from| format!("from offset {from}"));
+    let from = reading.from.map_or_else(|| "latest".to_owned(), |from| format!("from offset {from}"));
     let title = format!("Messages of {place}, {from} ({})", rows.len());
     let body = section(&title, &controls(model), theme, area, buf);
     let empty = match model.details.as_ref().and_then(|details| details.answer.as_ref()) {
         None => "reading …".to_owned(),
         Some(Err(why)) => format!("cannot read: {why}"),
-        Some(Ok(_)) if !model.ui.filter.is_empty() => "none of those that were read".to_owned(),
-        Some(Ok(_)) => "no messages there".to_owned(),
+        Some(Ok(_)) if !model.ui.filter.is_empty() => "no fetched messages match the filter".to_owned(),
+        Some(Ok(_)) => "no messages".to_owned(),
     };
     Table { columns: COLUMNS, rows: &rows, cells: &cells, selected: selected(model, &rows), empty: &empty }
         .draw(theme, body, buf)
 }
 
-/// Draws one whole, a line a row.
+/// Draws one record in full.
 pub(super) fn draw_one(model: &Model, topic: &str, key: &str, theme: &Theme, area: Rect, buf: &mut Buffer) -> usize {
     let lines = open::record_lines(model);
     let (partition, offset) = key.split_once('/').unwrap_or((key, ""));

@@ -1,5 +1,5 @@
-//! A borderless table that fits any width: two spaces between columns, numbers at the right, long names cut in the middle,
-//! and the least important columns left out when there is no room.
+//! A borderless table that fits any width. Columns are two spaces apart and numbers are right-aligned. If space is
+//! short, the least important columns are dropped and long names are shortened in the middle.
 
 use ratatui::buffer::Buffer;
 use ratatui::layout::Rect;
@@ -10,46 +10,45 @@ use super::theme::Theme;
 use logbus_model::visible_line;
 
 const GAP: usize = 2;
-/// Column for the cursor's mark.
+/// Width reserved for the cursor marker.
 const MARGIN: usize = 1;
-/// From this rank on a column is worth less than a whole name.
+/// Columns of this rank or higher are dropped before any name is shortened.
 const SPARE: u8 = 5;
 
-/// How a column is laid out.
+/// The layout of a column.
 pub(super) struct Column<'a> {
     title: &'a str,
     right: bool,
-    /// Columns of the highest rank go first when room is short; rank 0 stays. Those from [`SPARE`] on go before any
-    /// name is cut.
+    /// Drop order: the highest rank is dropped first, and rank 0 never. See [`OPTIONAL_RANK`].
     rank: u8,
-    /// The width below which the column is not squeezed; none for columns that are never cut.
+    /// Minimum width. `None` for columns that are never shortened.
     squeeze_to: Option<usize>,
     cut: fn(&str, usize) -> String,
 }
 
 impl<'a> Column<'a> {
-    /// Words, at the left, never cut.
+    /// Creates a left-aligned column that is never shortened.
     pub(super) const fn text(title: &'a str, rank: u8) -> Column<'a> {
         Column { title, right: false, rank, squeeze_to: None, cut: shorten }
     }
 
-    /// A name that may be cut in its middle, but not below this width.
+    /// Creates a column that may be shortened in the middle, down to `min_width`.
     pub(super) const fn name(title: &'a str, rank: u8, squeeze_to: usize) -> Column<'a> {
         Column { title, right: false, rank, squeeze_to: Some(squeeze_to), cut: shorten_name }
     }
 
-    /// Words that may be cut at their end, but not below this width.
+    /// Creates a column that may be truncated at the end, down to `min_width`.
     pub(super) const fn words(title: &'a str, rank: u8, squeeze_to: usize) -> Column<'a> {
         Column { title, right: false, rank, squeeze_to: Some(squeeze_to), cut: shorten }
     }
 
-    /// A number, at the right.
+    /// Creates a right-aligned column.
     pub(super) const fn number(title: &'a str, rank: u8) -> Column<'a> {
         Column { title, right: true, rank, squeeze_to: None, cut: shorten }
     }
 }
 
-/// A cell: its words and their style.
+/// The text and style of a cell.
 pub(super) struct Cell {
     text: String,
     style: Style,
@@ -68,25 +67,25 @@ impl From<&str> for Cell {
 }
 
 impl Cell {
-    /// The same words in a style.
+    /// Sets the style.
     pub(super) fn styled(self, style: Style) -> Cell {
         Cell { style, ..self }
     }
 }
 
-/// A table: rows are made only for what is in sight.
+/// A table. Cells are built only for the visible rows.
 pub(super) struct Table<'a, R> {
     pub columns: &'a [Column<'a>],
     pub rows: &'a [R],
     pub cells: &'a dyn Fn(&R) -> Vec<Cell>,
-    /// The row under the cursor.
+    /// Index of the selected row.
     pub selected: Option<usize>,
-    /// What to say when there are no rows.
+    /// The placeholder shown when there are no rows.
     pub empty: &'a str,
 }
 
 impl<R> Table<'_, R> {
-    /// Draws header and rows; returns how many rows there is room for.
+    /// Draws the header and rows. Returns how many rows fit.
     pub(super) fn draw(&self, theme: &Theme, area: Rect, buf: &mut Buffer) -> usize {
         if area.height == 0 || area.width == 0 {
             return 0;
@@ -99,7 +98,7 @@ impl<R> Table<'_, R> {
             return room;
         }
         let selected = self.selected.map(|i| i.min(self.rows.len() - 1));
-        // The cursor stays in the middle, except at both ends: no scroll position to keep.
+        // The cursor stays in the middle except at both ends, so no scroll position needs to be stored.
         let first = selected.unwrap_or(0).saturating_sub(room / 2).min(self.rows.len().saturating_sub(room));
         let shown = &self.rows[first..(first + room).min(self.rows.len())];
         let cells: Vec<Vec<Cell>> = shown.iter().map(|row| (self.cells)(row)).collect();
@@ -120,7 +119,7 @@ impl<R> Table<'_, R> {
         room
     }
 
-    /// The width of each column, none for those left out.
+    /// Returns the width of each column, or `None` for dropped columns.
     fn widths(&self, cells: &[Vec<Cell>], room: usize) -> Vec<Option<usize>> {
         let natural = |i: usize| {
             let widest = cells.iter().filter_map(|row| row.get(i)).map(|c| width(&c.text)).max().unwrap_or(0);
@@ -141,7 +140,7 @@ impl<R> Table<'_, R> {
             match droppable.max_by_key(|i| self.columns[*i].rank) {
                 Some(least) if squeezable < excess || self.columns[least].rank >= SPARE => widths[least] = None,
                 _ => {
-                    // The last resort at any width: cut, from the widest names first.
+                    // As a last resort, shorten columns, starting with the widest.
                     while excess > 0 {
                         let widest = kept.iter().copied().max_by_key(|i| slack(widths[*i].unwrap_or(0), *i));
                         let Some(i) = widest.filter(|i| slack(widths[*i].unwrap_or(0), *i) > 0) else { break };
@@ -188,7 +187,7 @@ mod tests {
     }
 
     #[test]
-    fn everything_shows_where_there_is_room() {
+    fn shows_all_columns_when_they_fit() {
         assert_eq!(
             drawn(30, 3),
             [" TOPIC           IN/S  NOTE", " a-long-topic-7     7  remark", "▸a-long-topic-8     8  remark"]
@@ -196,14 +195,14 @@ mod tests {
     }
 
     #[test]
-    fn the_least_important_column_goes_first_and_names_are_cut_last() {
+    fn drops_the_least_important_column_before_shortening_names() {
         assert_eq!(drawn(22, 2), [" TOPIC           IN/S", "▸a-long-topic-8     8"]);
         assert_eq!(drawn(17, 2), [" TOPIC       IN/S", "▸a-lon…ic-8     8"]);
         assert_eq!(drawn(9, 2), [" TOPIC", "▸a-lo…c-8"]);
     }
 
     #[test]
-    fn no_size_is_too_small() {
+    fn draws_at_any_size() {
         for (w, h) in [(0, 0), (1, 1), (3, 1), (1, 9), (2, 2)] {
             drawn(w, h);
         }

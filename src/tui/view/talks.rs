@@ -1,4 +1,4 @@
-//! What is shown while an act is talked over: the choice, what it would do, what came of it. Every act once.
+//! Test screens for the dialogs of every operation: menu, preview and outcome.
 
 use super::super::acts::{Act, Foreseen, Plan, ResetTo, Sheet, Told};
 use super::super::dialog::Dialog;
@@ -6,7 +6,7 @@ use super::super::model::Model;
 use super::super::update::{Event, Key, update};
 use super::tests::{LAST, START, press};
 
-/// The model with what came of looking an act up.
+/// Returns the model after the preview of an operation has completed.
 fn asked(watched: &Model, tab: char, act: Act, told: Told<Foreseen>) -> Model {
     let model = press(watched.clone(), &[Key::Char(tab)]);
     update(Model { dialog: Some(Dialog::LookingUp(act.clone())), ..model }, Event::Foreseen(act, told))
@@ -18,7 +18,7 @@ fn sheet(columns: &[&str], rows: &[&[&str]]) -> Sheet {
     Sheet { columns: columns.iter().map(column).collect(), rows: rows.iter().map(row).collect() }
 }
 
-/// The screens, each under its keys.
+/// Returns the screens, each labelled with the keys that open it.
 pub(super) fn all(watched: &Model) -> Vec<(&'static str, Model)> {
     let would = |tab: char, act: Act, says: &[&str], sheet: Sheet, command: &str| {
         let foreseen = Foreseen {
@@ -37,7 +37,7 @@ pub(super) fn all(watched: &Model) -> Vec<(&'static str, Model)> {
     let mut offsets = sheet(&["TOPIC", ">P", ">COMMITTED", ">NEW", ">CHANGE", "TIME OF NEW OFFSET"], &[]);
     offsets.rows = reset.into_iter().map(|row| row.to_vec()).collect();
     let refused = vec![
-        "group billing has 4 members; offsets move only while it is empty".to_owned(),
+        "group billing has 4 members; offsets can be reset only while it is empty".to_owned(),
         "billing-0-7c1f  10.0.0.5  client billing-0  orders-0,orders-4,orders-8".to_owned(),
         "hint: stop them, and wait for their session to end if they were killed".to_owned(),
     ];
@@ -45,8 +45,7 @@ pub(super) fn all(watched: &Model) -> Vec<(&'static str, Model)> {
     let led = Ok(vec!["2 of 6 partitions of clicks have a new leader".into()]);
     let drained = vec![
         "draining broker 3: 27 replicas in 27 partitions move, 42.9 GiB".to_owned(),
-        "the way back: logbus partitions reassign apply /home/ops/.local/state/logbus/undo/drain-1763777647.json"
-            .to_owned(),
+        "to undo: logbus partitions reassign apply /home/ops/.local/state/logbus/undo/drain-1763777647.json".to_owned(),
     ];
     let doing = |tab, act: Act| Model { dialog: Some(Dialog::Doing(act)), ..keys(tab) };
     let at = START + LAST * 1000;
@@ -75,8 +74,8 @@ pub(super) fn all(watched: &Model) -> Vec<(&'static str, Model)> {
                     Act::DeleteTopic("clicks".into()),
                     &[
                         "would delete clicks: 6 partitions, 61.2 M records, 40.3 GiB",
-                        "warning: clicks is still written to: 2 producers are at work; unless they stop, they have it made \
-                         anew with the cluster's defaults (auto.create.topics.enable)",
+                        "warning: clicks has 2 active producers; unless they stop, they will recreate it with the \
+                         cluster's defaults (auto.create.topics.enable)",
                     ],
                     Sheet::default(),
                     "topics delete clicks --yes",
@@ -128,7 +127,7 @@ pub(super) fn all(watched: &Model) -> Vec<(&'static str, Model)> {
             would(
                 '6',
                 Act::CancelMoves(Some(("clicks".into(), 0))),
-                &["would stop 1 move: replicas stay where they were"],
+                &["would cancel 1 reassignment: replicas stay where they were"],
                 sheet(&["TOPIC", ">P", "REPLICAS", "ADDING", "REMOVING"], &[&["clicks", "0", "1,2,3", "2", "3"]]),
                 "partitions reassign cancel --partition clicks:0 --yes",
             ),
@@ -138,7 +137,7 @@ pub(super) fn all(watched: &Model) -> Vec<(&'static str, Model)> {
             would(
                 '6',
                 Act::ClearThrottles,
-                &["would take the rates off 2 topics and brokers 1,2,3"],
+                &["would remove the throttles from 2 topics and brokers 1,2,3"],
                 Sheet::default(),
                 "brokers throttle --clear",
             ),
@@ -147,8 +146,8 @@ pub(super) fn all(watched: &Model) -> Vec<(&'static str, Model)> {
             "keys: 4 a f: refused",
             asked(watched, '4', Act::ResetOffsets("billing".into(), ResetTo::Earliest), Err(refused)),
         ),
-        ("keys: 5 a d y: under way", doing("5", Act::Drain(3))),
-        ("keys: 5 a d y: begun", update(doing("5", Act::Drain(3)), Event::Done(Act::Drain(3), at, Ok(drained)))),
+        ("keys: 5 a d y: running", doing("5", Act::Drain(3))),
+        ("keys: 5 a d y: started", update(doing("5", Act::Drain(3)), Event::Done(Act::Drain(3), at, Ok(drained)))),
         ("keys: 2 a e y: done", update(keys("2"), Event::Done(elected, at, led))),
     ]
 }

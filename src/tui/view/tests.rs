@@ -1,4 +1,4 @@
-//! Screens as text, from a made-up cluster with an incident in it. `UPDATE_GOLDEN=1` rewrites the files in
+//! Renders screens as text from a simulated cluster with an incident. `UPDATE_GOLDEN=1` rewrites the files in
 //! `tests/golden/`.
 
 use std::path::Path;
@@ -28,10 +28,10 @@ fn partition(index: i32, replicas: [i32; 3], broker_3_is_out: bool) -> Partition
     }
 }
 
-/// A topic: its name, partitions, records and their size.
+/// A topic's name, partition count, record count and record size.
 type Made = (&'static str, i32, i64, i64);
 
-/// The topics at second `t`.
+/// Returns the topics at second `t`.
 fn made(t: i64) -> [Made; 4] {
     [
         ("__consumer_offsets", 3, 40_000 + 3 * t, 90),
@@ -102,7 +102,7 @@ fn brokers(away: &[(i32, BrokerStatus)]) -> Brokers {
         endpoint: format!("kafka-{id}.example:9092"),
         rack: Some(format!("eu-1{}", ['a', 'b', 'c'][id as usize - 1])),
         standing: away.iter().find(|(out, _)| *out == id).map(|(_, standing)| *standing).unwrap_or_default(),
-        why: "no answer for 2s".to_owned(),
+        why: "no response for 2s".to_owned(),
     };
     Brokers {
         cluster_id: "prod-eu-qP3vWm8lR6eYwA".to_owned(),
@@ -117,7 +117,8 @@ fn looked(t: i64, part: Part, look: Look) -> Event {
     Event::Looked(Box::new(Looked { part, begun: at, at, answer: Ok(look) }))
 }
 
-/// The cluster at second `t`: broker 3 goes away in the last minute, one group falls behind, one drains a backlog.
+/// Returns the poll results at second `t`. Broker 3 is fenced in the last minute, one group falls behind and one drains
+/// a backlog.
 fn at(t: i64) -> Vec<Event> {
     let (now, out) = (START + t * 1000, t > LAST - 60);
     let fenced: &[(i32, BrokerStatus)] = if out { &[(3, BrokerStatus::Fenced)] } else { &[] };
@@ -131,7 +132,7 @@ fn at(t: i64) -> Vec<Event> {
         disks: (1..=if out { 2 } else { 3 }).map(disk).collect(),
         gaps: Vec::new(),
     };
-    // As long as their ages say, the oldest records of these two groups have been waiting.
+    // The age of the oldest unconsumed record of each lagging group.
     let ages = [("billing", 19_000), ("click-analytics", 2_470_000), ("nightly-export", 93_600_000)];
     let waiting = |(id, age): (&str, i64)| {
         let group = groups(t).into_iter().find(|g| g.id == id).unwrap_or_default();
@@ -162,8 +163,8 @@ fn watched() -> Model {
     told.fold(model, update)
 }
 
-/// The same cluster a while after brokers 1 and 2 have gone, and with them the controller: broker 3 goes on telling what
-/// it knew then.
+/// Returns the same cluster some time after losing brokers 1 and 2, and with them the controller. Broker 3 still serves
+/// stale metadata.
 fn dark() -> Model {
     let mut model = (0..200).flat_map(at).fold(Model::default(), update);
     for t in 200..230 {
@@ -196,10 +197,10 @@ fn golden(name: &str, frames: &[String]) {
     assert!(kept == text, "{} is stale: UPDATE_GOLDEN=1 rewrites it. Now:\n{text}", path.display());
 }
 
-/// The same cluster out of a recording that somebody cut off.
+/// Returns screens of the same cluster, replayed from a truncated recording.
 fn replayed(watched: &Model) -> Vec<(&'static str, Model)> {
     let until = START + LAST * 1000;
-    let damage = vec!["the recording is cut off or damaged after 2025-11-22 02:14:07Z".to_owned()];
+    let damage = vec!["the recording is truncated or damaged after 2025-11-22 02:14:07Z".to_owned()];
     let replay = Replay { from: START, until, events: vec![until - 59_000], speed: 4, damage };
     let model = Model { replay: Some(replay), ..watched.clone() };
     let keys = |keys: &str| press(model.clone(), &keys.chars().map(Key::Char).collect::<Vec<_>>());
@@ -211,7 +212,7 @@ fn replayed(watched: &Model) -> Vec<(&'static str, Model)> {
     ]
 }
 
-/// Every screen one after the other, each under its keys.
+/// Returns every screen, each labelled with the keys that open it.
 fn every_screen(width: u16, height: u16) -> Vec<String> {
     let screens: [(&str, &[Key]); 13] = [
         ("1", &[Key::Char('1')]),
@@ -270,7 +271,7 @@ fn screens_at_200_by_50() {
 }
 
 #[test]
-fn the_terminal_shows_what_the_text_frame_says() {
+fn terminal_output_matches_the_text_frame() {
     let model = watched();
     let mut terminal = Terminal::new(TestBackend::new(80, 24)).unwrap();
     terminal
@@ -321,81 +322,81 @@ fn in_vain(part: Part, t: i64, why: &str) -> Event {
 }
 
 #[test]
-fn before_the_first_answer_it_says_whom_it_asks() {
+fn shows_the_bootstrap_servers_before_the_first_response() {
     let model = Model { bootstrap: "localhost:9092".into(), ..Model::default() };
-    assert!(frame_as_text(&model, 80, 24).contains("asking localhost:9092"));
+    assert!(frame_as_text(&model, 80, 24).contains("connecting to localhost:9092"));
     let failed = update(model, in_vain(Part::Brokers, 0, "cannot reach localhost:9092 (refused)"));
     let frame = frame_as_text(&failed, 80, 24);
     assert!(frame.contains("⚠ cannot reach localhost:9092 (refused)"), "{frame}");
 }
 
 #[test]
-fn what_could_not_be_had_is_said() {
+fn reports_missing_data() {
     let model = (0..3).flat_map(at).fold(Model::default(), update);
     let gaps = vec![Gap { broker: Some(1), text: "sizes of broker 1: not allowed".into() }];
     let model = update(model, looked(3, Part::Sizes, Look::Sizes(Sizes { gaps, ..Default::default() })));
-    assert!(frame_as_text(&model, 80, 24).contains("\n no sizes of broker 1: not allowed\n"));
+    assert!(frame_as_text(&model, 80, 24).contains("\n missing sizes of broker 1: not allowed\n"));
 }
 
-/// The cluster at second `t` with the one group that keeps up.
+/// Returns the poll results at second `t` with only the group that keeps up.
 fn well(t: i64) -> Vec<Event> {
     let audit = Groups { groups: groups(t)[..1].to_vec(), told_by: vec![1, 2, 3], gaps: Vec::new() };
     at(t).into_iter().chain([looked(t, Part::Groups, Look::Groups(audit))]).collect()
 }
 
 #[test]
-fn when_answers_stay_away_the_clock_goes_on_and_nothing_is_called_well() {
+fn stale_data_is_never_shown_as_healthy() {
     let model = (0..30).flat_map(well).fold(Model::default(), update);
     let frame = frame_as_text(&model, 80, 24);
-    assert!(frame.contains("✓ all 27 partitions in sync  no group behind"), "{frame}");
+    assert!(frame.contains("✓ Healthy: all 27 partitions in sync  no groups behind"), "{frame}");
     for tab in ['1', '2', '3', '4', '5'] {
         let later = update(press(model.clone(), &[Key::Char(tab)]), Event::Tick(START + 50_000));
         let frame = frame_as_text(&later, 80, 24);
         let is_ok = |line: &str| line.trim_end().ends_with("  ok");
         assert!(!frame.contains('✓') && !frame.lines().any(is_ok), "{frame}");
-        assert!(frame.contains("02:09:57Z") && frame.contains("old, of 02:09:36Z: brokers, partitions"), "{frame}");
+        assert!(frame.contains("02:09:57Z") && frame.contains("stale since 02:09:36Z: brokers, partitions"), "{frame}");
     }
 }
 
 #[test]
-fn a_recording_that_cannot_be_written_is_said_as_long_as_it_is_so() {
+fn reports_a_failed_recording() {
     let model = Model { tape: Some(true), ..watched() };
     assert!(frame_as_text(&model, 80, 24).contains("● rec"));
     let frame = frame_as_text(&Model { tape: Some(false), ..model }, 80, 24);
-    assert!(!frame.contains("● rec") && frame.contains("\n what is seen is not recorded any more"), "{frame}");
+    assert!(!frame.contains("● rec") && frame.contains("\n recording failed"), "{frame}");
 }
 
 #[test]
-fn what_narrows_the_rows_is_said_on_every_rule() {
+fn every_tab_shows_the_active_filters() {
     for tab in ['2', '3', '4', '5', '6', '7', '8', '9'] {
         let model = press(watched(), &[Key::Char(tab), Key::Char('!'), Key::Char('/'), Key::Char('x')]);
         let frame = frame_as_text(&model, 80, 24);
-        assert!(frame.contains(" faults only  /x▏ ─\n"), "{frame}");
+        assert!(frame.contains(" problems only  /x▏ ─\n"), "{frame}");
     }
 }
 
 #[test]
-fn one_part_that_hangs_is_marked_and_the_others_go_on() {
+fn hanging_part_is_marked_stale_while_others_update() {
     let is_of_groups = |event: &Event| matches!(event, Event::Looked(looked) if looked.part == Part::Groups);
     let looks = (0..60).flat_map(|t| well(t).into_iter().filter(move |event| t < 20 || !is_of_groups(event)));
     let frame = frame_as_text(&looks.fold(Model::default(), update), 80, 24);
-    assert!(frame.contains("\n old, of 02:09:26Z: groups\n"), "{frame}");
-    assert!(frame.contains("? not known yet whether all is well") && !frame.contains("no group behind"), "{frame}");
+    assert!(frame.contains("\n stale since 02:09:26Z: groups\n"), "{frame}");
+    assert!(frame.contains("? Status unknown") && !frame.contains("no groups behind"), "{frame}");
 }
 
 #[test]
-fn a_screen_without_rows_says_whether_there_are_none_or_why_nobody_knows() {
+fn empty_table_distinguishes_loading_empty_and_failed() {
     let model = (0..3).flat_map(at).fold(Model::default(), update);
     let shown = |model: &Model| frame_as_text(&press(model.clone(), &[Key::Char('6')]), 80, 24);
-    assert!(shown(&model).contains("asking …"));
+    assert!(shown(&model).contains("loading …"));
     let none = update(model.clone(), looked(3, Part::Moves, Look::Moves(Default::default())));
-    assert!(shown(&none).contains("nothing is moving"));
+    assert!(shown(&none).contains("no reassignments in progress"));
     let refused = update(model, in_vain(Part::Moves, 3, "not authorized"));
-    assert!(shown(&refused).contains("not known: not authorized"));
+    assert!(shown(&refused).contains("cannot load: not authorized"));
 }
 
 #[test]
-fn without_colour_no_cell_has_one() {
+fn plain_theme_uses_no_colour() {
     let area = Rect::new(0, 0, 120, 40);
     let mut buf = Buffer::empty(area);
     draw(&watched(), &Theme::plain(), area, &mut buf);

@@ -1,4 +1,5 @@
-//! Colour says state only: red broken, yellow at risk, dim unimportant. Every state also has a word or a mark.
+//! Styles. Colour shows only state: red is broken, yellow is at risk and dim is unimportant. Every state also has a
+//! word or a symbol.
 
 use ratatui::style::{Color, Modifier, Style};
 
@@ -11,17 +12,17 @@ pub struct Theme {
 }
 
 impl Theme {
-    /// With colour.
+    /// Creates a theme with colour.
     pub const fn coloured() -> Theme {
         Theme { colour: true }
     }
 
-    /// Without, as `NO_COLOR` asks (no-color.org): weight and inverse video stay.
+    /// Creates a theme without colour, for `NO_COLOR` (no-color.org). It still uses bold and inverse video.
     pub const fn plain() -> Theme {
         Theme { colour: false }
     }
 
-    /// The style of something in this state.
+    /// Returns the style for a health level.
     pub(super) fn health(&self, health: Health) -> Style {
         match health {
             Health::Ok => Style::new(),
@@ -30,17 +31,17 @@ impl Theme {
         }
     }
 
-    /// Headings.
+    /// Returns the style of headings.
     pub(super) fn heading(&self) -> Style {
         Style::new().add_modifier(Modifier::BOLD)
     }
 
-    /// What may be skipped in reading.
+    /// Returns the style of secondary text.
     pub(super) fn dim(&self) -> Style {
         Style::new().add_modifier(Modifier::DIM)
     }
 
-    /// The row under the cursor, the tab in front.
+    /// Returns the style of the selected row.
     pub(super) fn selected(&self) -> Style {
         Style::new().add_modifier(Modifier::REVERSED)
     }

@@ -28,7 +28,7 @@ pub(super) fn draw(model: &Model, rows: &[TopicRow], theme: &Theme, area: Rect, 
     table(rows, Some(selected), theme, body, buf)
 }
 
-/// The table alone, for the overview.
+/// Draws only the table, for the overview.
 pub(super) fn table(rows: &[TopicRow], selected: Option<usize>, theme: &Theme, area: Rect, buf: &mut Buffer) -> usize {
     let cells = |r: &TopicRow| -> Vec<Cell> {
         vec![
@@ -50,7 +50,7 @@ fn state(r: &TopicRow) -> String {
     let parts = [
         (t.offline, "offline"),
         (t.under_min_isr, "under min ISR"),
-        // What is worse off is so too, and that goes without saying.
+        // Offline and under-min-ISR partitions are also under-replicated, so do not count them twice.
         (t.under_replicated.saturating_sub(t.offline + t.under_min_isr), "under-replicated"),
         (t.moving, "moving"),
     ];

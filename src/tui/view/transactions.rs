@@ -1,4 +1,4 @@
-//! The Transactions tab: which are open, since when, and when their coordinators end them.
+//! The Transactions tab: open transactions, their age and their timeout.
 
 use ratatui::buffer::Buffer;
 use ratatui::layout::Rect;
@@ -46,7 +46,7 @@ pub(super) fn draw(model: &Model, theme: &Theme, area: Rect, buf: &mut Buffer) -
         ]
     };
     let body = section(&format!("Open transactions ({})", rows.len()), &controls(model), theme, area, buf);
-    let empty = nothing(model, "no transaction is open");
+    let empty = nothing(model, "no open transactions");
     Table { columns: COLUMNS, rows: &rows, cells: &cells, selected: selected(model, &rows), empty: &empty }
         .draw(theme, body, buf)
 }

@@ -1,6 +1,7 @@
-//! Lists that stand in JSON as objects, each thing under its name: a merge patch then names what changed alone.
+//! Serializes lists as JSON objects keyed by name, so that a merge patch contains only the items that changed.
 //!
-//! It and `samples` name each other: those are written this way, and what names each of them stands here.
+//! This module and `samples` depend on each other: the samples are serialized this way, and their keys are defined
+//! here.
 
 use std::collections::BTreeMap;
 
@@ -9,12 +10,12 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use crate::samples::{BrokerSample, GroupOffset, GroupSample, PartitionSample, TopicSample};
 use logbus_model::SortRows as _;
 
-/// Something that has one place in its list.
+/// A list item with a unique key.
 pub trait Keyed {
-    /// Where it stands among the others.
+    /// Returns the sort key.
     fn place(&self) -> (&str, i32);
 
-    /// Its name in JSON.
+    /// Returns the key used in JSON.
     fn key(&self) -> String {
         match self.place() {
             ("", number) => number.to_string(),
@@ -45,7 +46,7 @@ impl Keyed for GroupSample {
     fn place(&self) -> (&str, i32) {
         (&self.id, 0)
     }
-    // A group may have the empty name.
+    // A group ID may be empty.
     fn key(&self) -> String {
         self.id.clone()
     }
@@ -65,14 +66,14 @@ pub fn serialize<T: Keyed + Serialize, S: Serializer>(list: &[T], out: S) -> Res
     out.collect_map(list.iter().map(|item| (item.key(), item)))
 }
 
-/// Reads it back, in order.
+/// Reads an object back into a sorted list.
 pub fn deserialize<'de, T: Keyed + Deserialize<'de>, D: Deserializer<'de>>(from: D) -> Result<Vec<T>, D::Error> {
     let mut list: Vec<T> = BTreeMap::<String, T>::deserialize(from)?.into_values().collect();
     sort(&mut list);
     Ok(list)
 }
 
-/// Puts a list in order.
+/// Sorts a list by key.
 pub(super) fn sort<T: Keyed>(list: &mut [T]) {
     list.sort_rows_by(|a, b| a.place().cmp(&b.place()));
 }

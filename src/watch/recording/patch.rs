@@ -1,4 +1,4 @@
-//! JSON merge patches (RFC 7396): what turns one document into another. What is null is not there.
+//! JSON merge patches (RFC 7396). A null field is treated as absent.
 
 use std::cmp::Ordering;
 use std::collections::HashMap;
@@ -9,7 +9,7 @@ use serde_json::{Map, Value};
 
 use super::keyed::{Keyed, sort};
 
-/// What turns `old` into `new`; none where they are alike.
+/// Returns the patch that turns `old` into `new`, or `None` if they are equal.
 pub(super) fn between(old: &Value, new: &Value) -> Option<Value> {
     let (Value::Object(old), Value::Object(new)) = (old, new) else {
         return (old != new).then(|| bare(new.clone()));
@@ -27,7 +27,7 @@ pub(super) fn between(old: &Value, new: &Value) -> Option<Value> {
     (!patch.is_empty()).then_some(Value::Object(patch))
 }
 
-/// Without what is not there.
+/// Removes null fields recursively.
 fn bare(value: Value) -> Value {
     match value {
         Value::Object(fields) => {
@@ -37,7 +37,7 @@ fn bare(value: Value) -> Value {
     }
 }
 
-/// Changes a document.
+/// Applies a patch to a document.
 pub(super) fn apply(to: &mut Value, patch: Value) {
     let Value::Object(patch) = patch else {
         *to = patch;
@@ -56,8 +56,8 @@ pub(super) fn apply(to: &mut Value, patch: Value) {
     }
 }
 
-/// What turns one list into another, by name. Both are in order; of tens of thousands of things, only those that differ are
-/// made into JSON.
+/// Returns the patch that turns one sorted list into another. Lists may have tens of thousands of items, so only the
+/// items that differ are serialized.
 pub(super) fn between_lists<T: Keyed + PartialEq + Serialize>(
     old: &[T],
     new: &[T],
@@ -81,7 +81,7 @@ pub(super) fn between_lists<T: Keyed + PartialEq + Serialize>(
     Ok((!patch.is_empty()).then_some(Value::Object(patch)))
 }
 
-/// Changes a list.
+/// Applies a patch to a list.
 pub(super) fn apply_to_list<T: Keyed + Serialize + DeserializeOwned>(
     list: &mut Vec<T>,
     patch: Value,
@@ -123,7 +123,7 @@ mod tests {
     use serde_json::json;
 
     #[test]
-    fn a_patch_names_what_changed_alone_and_leads_from_one_document_to_the_other() {
+    fn patch_is_minimal_and_round_trips() {
         let documents = [
             json!({}),
             json!({"a": 1, "b": {"c": [1, 2], "d": "x"}}),

@@ -1,4 +1,4 @@
-//! A recording shown again: the picture at any of its times.
+//! Replays a recording, reconstructing the cluster state at any time.
 
 use std::time::Duration;
 
@@ -12,19 +12,19 @@ use crate::Picture;
 use crate::parts::Seen;
 use crate::samples::Snapshot;
 
-/// Rates and sparklines are of the last minutes: a jump begins so many milliseconds earlier.
+/// A seek starts this many milliseconds early, because rates and sparklines need the last few minutes.
 const LEAD: i64 = 300_000;
 
-/// Goes through a recording.
+/// A cursor over a recording.
 #[derive(Debug)]
 pub struct Player {
     recording: Recording,
-    /// The chapter that is open, its lines, and how far they are read.
+    /// The open chapter, its lines and the read position.
     chapter: usize,
     lines: Vec<u8>,
     read: usize,
     next: Option<Line>,
-    /// The time that is shown; none before the first.
+    /// The current time. `None` before the first seek.
     at: Option<i64>,
 }
 
@@ -34,15 +34,15 @@ impl Player {
         Player { recording, chapter: 0, lines: Vec::new(), read: 0, next: None, at: None }
     }
 
-    /// What is played.
+    /// Returns the recording.
     pub const fn recording(&self) -> &Recording {
         &self.recording
     }
 
-    /// Brings a picture that this made, or an empty one, to another time.
+    /// Moves `picture` to another time. It must be empty or come from an earlier call.
     ///
     /// # Errors
-    /// In one line, what cannot be read; the picture is as of before then.
+    /// Returns a one-line message if a line cannot be read. `picture` then has the state before that line.
     pub fn seek(&mut self, picture: &mut Picture, to: i64) -> Result<(), String> {
         let (from, until) = self.recording.span();
         let to = to.clamp(from, until);
@@ -59,7 +59,7 @@ impl Player {
                     self.next = Some(line);
                     break;
                 }
-                show(picture, line).map_err(|e| format!("a line of the recording does not fit: {e}"))?;
+                show(picture, line).map_err(|e| format!("cannot apply a line of the recording: {e}"))?;
             }
             let next = self.recording.chapters.get(self.chapter + 1);
             if self.next.is_some() || next.is_none_or(|chapter| chapter.from > to) {
@@ -71,7 +71,7 @@ impl Player {
         Ok(())
     }
 
-    /// Begins a chapter: it says again all that is known.
+    /// Opens a chapter and resets the state, because each chapter starts with the full state.
     fn open(&mut self, chapter: usize, picture: &mut Picture) {
         let Some(found) = self.recording.chapters.get(chapter) else { return };
         (self.lines, self.read, self.next, self.chapter) = (found.lines(), 0, None, chapter);
@@ -91,7 +91,7 @@ impl Player {
         let length = rest.iter().position(|byte| *byte == b'\n').unwrap_or(rest.len());
         self.read = (self.read + length + 1).min(self.lines.len());
         let line = serde_json::from_slice(&rest[..length]);
-        line.map(Some).map_err(|e| format!("a line of the recording cannot be read: {e}"))
+        line.map(Some).map_err(|e| format!("cannot parse a line of the recording: {e}"))
     }
 }
 
@@ -109,7 +109,7 @@ fn show(picture: &mut Picture, line: Line) -> serde_json::Result<()> {
             "quorum" => change(&mut known.quorum, patch)?,
             "transactions" => change(&mut known.transactions, patch)?,
             "seen" => change(&mut picture.seen, patch)?,
-            // A later version knows more.
+            // Ignore fields added by later versions.
             _ => {}
         }
     }
@@ -123,7 +123,7 @@ fn show(picture: &mut Picture, line: Line) -> serde_json::Result<()> {
 fn change<T: Serialize + DeserializeOwned + Default>(known: &mut T, patch: Value) -> serde_json::Result<()> {
     let mut value = serde_json::to_value(&*known)?;
     apply(&mut value, patch);
-    // What is gone is what it was at first.
+    // A removed field returns to its default.
     *known = if value.is_null() { T::default() } else { serde_json::from_value(value)? };
     Ok(())
 }

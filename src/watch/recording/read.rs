@@ -1,4 +1,4 @@
-//! A recording as it is found on disk: chapters, and where something is missing.
+//! Reads a recording file: finds its chapters and any damage.
 
 use std::io::{self, Read as _};
 use std::path::{Path, PathBuf};
@@ -10,12 +10,12 @@ use zstd::stream::read::Decoder;
 use super::{Head, NAME, VERSION};
 use crate::format;
 
-/// How a zstd frame begins.
+/// The magic number of a zstd frame.
 const MAGIC: [u8; 4] = [0x28, 0xb5, 0x2f, 0xfd];
-/// Bytes of text that a chapter may have: none is near it, and a file that somebody sent may claim anything.
+/// Maximum uncompressed size of a chapter. Real chapters are far smaller, but an untrusted file may expand to any size.
 const MOST: u64 = 2 << 30;
 
-/// Why a recording cannot be shown.
+/// An error from opening a recording.
 #[derive(Debug, thiserror::Error)]
 pub enum RecordingError {
     /// The file cannot be read.
@@ -23,43 +23,43 @@ pub enum RecordingError {
     Unreadable {
         /// The file.
         path: PathBuf,
-        /// What the system says.
+        /// The I/O error.
         source: io::Error,
     },
-    /// It has no chapter.
-    #[error("{} is no recording of top, or nothing of it is whole", .0.display())]
+    /// The file has no valid chapter.
+    #[error("{} is not a top recording, or is too damaged to read", .0.display())]
     NotOne(PathBuf),
-    /// It is of a later version.
-    #[error("{} has format {version}, and this logbus reads up to {VERSION}", path.display())]
+    /// The file has a newer format version.
+    #[error("{} has format version {version}, but this logbus supports up to {VERSION}: upgrade logbus to replay it", path.display())]
     Newer {
         /// The file.
         path: PathBuf,
-        /// Its version.
+        /// The file's format version.
         version: u32,
     },
 }
 
-/// A recording that is open.
+/// An open recording.
 #[derive(Debug)]
 pub struct Recording {
     pub(super) chapters: Vec<Chapter>,
-    /// When something happened, in milliseconds since the epoch.
+    /// The times of the events, in milliseconds since the epoch.
     pub events: Vec<i64>,
-    /// What is missing, a sentence each.
+    /// One message for each damaged part.
     pub damage: Vec<String>,
 }
 
-/// What reading can begin with.
+/// A self-contained section of a recording, at which reading can start.
 #[derive(Debug)]
 pub(super) struct Chapter {
     pub(super) from: i64,
     pub(super) until: i64,
     pub(super) interval: Duration,
-    /// Its lines, head included, as one zstd frame.
+    /// The lines, including the header, as one zstd frame.
     packed: Vec<u8>,
 }
 
-/// As much of a line as says when it was, and whether something happened.
+/// The fields of a line that are needed for indexing: its time and the times of its events.
 #[derive(Deserialize)]
 struct Brief {
     at: i64,
@@ -73,10 +73,10 @@ struct When {
 }
 
 impl Recording {
-    /// Opens a file, packed or as text.
+    /// Opens a compressed or plain-text recording.
     ///
     /// # Errors
-    /// [`RecordingError`]; damage is none as long as a single chapter begins well.
+    /// See [`RecordingError`]. Damage is not an error if at least one chapter has a valid start.
     pub fn open(path: &Path) -> Result<Recording, RecordingError> {
         let bytes = std::fs::read(path).map_err(|source| RecordingError::Unreadable { path: path.into(), source })?;
         let mut recording = Recording { chapters: Vec::new(), events: Vec::new(), damage: Vec::new() };
@@ -90,7 +90,7 @@ impl Recording {
             if used.is_none() {
                 recording.miss();
             }
-            // After damage, the next frame may be whole.
+            // After damage, the next frame may be intact.
             let next = || rest.windows(MAGIC.len()).skip(1).position(|at| at == MAGIC).map(|at| at + 1);
             rest = &rest[used.or_else(next).unwrap_or(rest.len())..];
         }
@@ -104,13 +104,14 @@ impl Recording {
         }
     }
 
-    /// When it begins and ends, in milliseconds since the epoch.
+    /// Returns the start and end, in milliseconds since the epoch.
     pub fn span(&self) -> (i64, i64) {
         let from = self.chapters.first().map_or(0, |chapter| chapter.from);
         (from, self.chapters.last().map_or(from, |chapter| chapter.until))
     }
 
-    /// Adds what is whole of some lines; the highest version that a head names. `frame` is what they were packed in.
+    /// Adds the intact chapters in `text`, which was decompressed from `frame`. Returns the highest version in their
+    /// headers.
     fn add(&mut self, text: &[u8], frame: Option<&[u8]>) -> u32 {
         let (mut newest, mut begun, mut at) = (0, None, 0);
         let mut is_whole = true;
@@ -129,7 +130,7 @@ impl Recording {
                         self.events.extend(brief.events.iter().map(|event| event.at));
                     }
                     Err(_) => {
-                        // What follows builds on it.
+                        // The rest of the chapter depends on this line.
                         self.close(begun.take(), &text[..at], None);
                         self.miss();
                         is_whole = false;
@@ -151,18 +152,18 @@ impl Recording {
         self.chapters.extend(packed.ok().map(|packed| Chapter { packed, ..chapter }));
     }
 
-    /// Says that something is missing after what was read last.
+    /// Records that data is missing after the last chapter read.
     fn miss(&mut self) {
         self.damage.extend(
             self.chapters
                 .last()
-                .map(|chapter| format!("the recording is cut off or damaged after {}", format::time(chapter.until))),
+                .map(|chapter| format!("the recording is truncated or damaged after {}", format::time(chapter.until))),
         );
     }
 }
 
 impl Chapter {
-    /// Its lines but the head.
+    /// Returns the lines without the header.
     pub(super) fn lines(&self) -> Vec<u8> {
         let (mut text, _) = unpacked(&self.packed);
         let head = text.iter().position(|byte| *byte == b'\n').map_or(text.len(), |end| end + 1);
@@ -171,7 +172,7 @@ impl Chapter {
     }
 }
 
-/// The text of a frame as far as it is whole, and how long the frame is if it is.
+/// Decompresses the intact part of a frame. Also returns the frame's length if it is fully intact.
 fn unpacked(from: &[u8]) -> (Vec<u8>, Option<usize>) {
     let mut text = Vec::new();
     let Ok(decoder) = Decoder::with_buffer(from) else { return (text, None) };

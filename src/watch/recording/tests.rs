@@ -1,4 +1,4 @@
-//! What was seen is shown again, whatever became of the file meanwhile.
+//! Tests that recordings replay correctly, including damaged ones.
 
 use std::collections::HashMap;
 use std::path::{Path, PathBuf};
@@ -12,7 +12,7 @@ use crate::samples::{BrokerStatus, GroupOffset, GroupSample, PartitionSample, To
 
 const START: i64 = 1_763_777_347_000;
 
-/// A cluster of so many topics with ten partitions each, and as many groups.
+/// A simulated cluster. Each topic has ten partitions.
 struct Made {
     topics: usize,
     groups: usize,
@@ -65,7 +65,7 @@ impl Made {
         GroupSample { id: format!("group-{i:04}"), state: "Stable".into(), members: 3, offsets, ..Default::default() }
     }
 
-    /// What is answered in second `t`: broker 3 is out from second 100 to 160, and groups do not answer meanwhile.
+    /// Returns the poll results at second `t`. From second 100 to 160, broker 3 is fenced and group polls fail.
     fn at(&self, t: i64) -> Vec<Looked> {
         let (at, is_out) = (START + t * 1000, (100..160).contains(&t));
         let standing = |id| if is_out && id == 3 { BrokerStatus::Fenced } else { BrokerStatus::Serves };
@@ -85,7 +85,7 @@ impl Made {
     }
 }
 
-/// A recording of some seconds as bytes, and what was known at the end of each.
+/// Returns the bytes of a recording, and the cluster state at the end of each second.
 fn recorded(made: &Made, seconds: i64) -> (Vec<u8>, Vec<Picture>) {
     let mut recorder = Recorder::new(Duration::from_secs(1)).unwrap();
     let (mut bytes, mut picture, mut seen) = (Vec::new(), Picture::default(), Vec::new());
@@ -128,7 +128,7 @@ fn assert_same(shown: &Picture, seen: &Picture, t: i64) {
 }
 
 #[test]
-fn what_was_seen_is_shown_again_forward_backward_and_after_a_jump() {
+fn replays_forward_backward_and_after_a_jump() {
     let (bytes, seen) = recorded(&SMALL, 700);
     let recording = opened(&bytes).unwrap();
     assert!(recording.chapters.len() > 3 && recording.damage.is_empty(), "{:?}", recording.damage);
@@ -143,16 +143,16 @@ fn what_was_seen_is_shown_again_forward_backward_and_after_a_jump() {
 }
 
 #[test]
-fn of_a_file_that_was_cut_off_all_that_is_whole_is_shown() {
+fn replays_the_intact_part_of_a_truncated_file() {
     let (bytes, seen) = recorded(&SMALL, 200);
     for share in [3, 6, 9] {
         let recording = opened(&bytes[..bytes.len() * share / 10]).unwrap();
         let (_, until) = recording.span();
         assert!(until > START && until < START + 199_000);
         assert_eq!(recording.damage.len(), 1, "{:?}", recording.damage);
-        assert!(recording.damage[0].contains("is cut off or damaged after 2025-11-22 02:"), "{:?}", recording.damage);
+        assert!(recording.damage[0].contains("is truncated or damaged after 2025-11-22 02:"), "{:?}", recording.damage);
         let (mut player, mut picture) = (Player::new(recording), Picture::default());
-        // Of the last second a part may be missing.
+        // The last second may be incomplete.
         let t = (until - START) / 1000 - 1;
         player.seek(&mut picture, START + t * 1000).unwrap();
         assert_same(&picture, &seen[t as usize], t);
@@ -160,7 +160,7 @@ fn of_a_file_that_was_cut_off_all_that_is_whole_is_shown() {
 }
 
 #[test]
-fn damage_in_the_middle_costs_a_chapter_and_not_what_follows() {
+fn damage_in_the_middle_loses_only_one_chapter() {
     let (mut bytes, seen) = recorded(&SMALL, 400);
     let middle = bytes.len() / 2;
     bytes[middle..middle + 40].fill(0x55);
@@ -172,7 +172,7 @@ fn damage_in_the_middle_costs_a_chapter_and_not_what_follows() {
 }
 
 #[test]
-fn a_recording_is_json_lines_and_may_be_given_as_such() {
+fn reads_uncompressed_json_lines() {
     let (bytes, seen) = recorded(&SMALL, 90);
     let text = zstd::decode_all(&bytes[..]).unwrap();
     for line in text.split(|byte| *byte == b'\n').filter(|line| !line.is_empty()) {
@@ -184,19 +184,19 @@ fn a_recording_is_json_lines_and_may_be_given_as_such() {
 }
 
 #[test]
-fn what_is_no_recording_or_of_a_later_version_is_refused_by_name() {
+fn rejects_other_files_and_newer_versions() {
     for bytes in [&b""[..], b"{}\n", b"\x28\xb5\x2f\xfdnonsense", b"hello"] {
         let refused = opened(bytes).unwrap_err().to_string();
-        assert!(refused.contains("incident is no recording of top"), "{refused}");
+        assert!(refused.contains("incident is not a top recording"), "{refused}");
     }
     let later = br#"{"recording":"logbus top","version":99,"at":1,"interval_ms":1000}"#;
     let refused = opened(&[later, &b"\n"[..]].concat()).unwrap_err().to_string();
-    assert!(refused.contains("has format 99, and this logbus reads up to 1"), "{refused}");
+    assert!(refused.contains("has format version 99, but this logbus supports up to 1"), "{refused}");
 }
 
-/// `UPDATE_GOLDEN=1` writes the file where there is none; one that is there was released, and is never written anew.
+/// `UPDATE_GOLDEN=1` creates the file if it is missing. An existing file was released and is never rewritten.
 #[test]
-fn what_was_recorded_by_earlier_versions_is_read() {
+fn reads_recordings_of_earlier_versions() {
     let made = Made { topics: 1, groups: 1 };
     let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../tests/fixtures/recordings/version-1.jsonl.zst");
     if std::env::var_os("UPDATE_GOLDEN").is_some() && !path.exists() {
@@ -212,26 +212,26 @@ fn what_was_recorded_by_earlier_versions_is_read() {
 }
 
 #[test]
-fn a_cluster_too_large_to_be_kept_each_second_is_kept_as_often_as_fits() {
+fn records_offsets_only_as_often_as_the_budget_allows() {
     let made = Made { topics: 40, groups: 20 };
     let mut recorder = Recorder::new(Duration::from_secs(1)).unwrap();
     let looks = |recorder: &mut Recorder, t: i64| -> usize {
         made.at(t).into_iter().map(|looked| recorder.take(looked).unwrap().len()).sum()
     };
     looks(&mut recorder, 0);
-    // The first look is written whatever it costs, and what follows without offsets while there is no room.
+    // The first poll is always written in full. Later ones omit offsets while the budget is exhausted.
     looks(&mut recorder, 0);
     recorder.spend_all();
     looks(&mut recorder, 1);
     let without = looks(&mut recorder, 2);
-    // What comes last waits for the next look.
+    // The last lines are flushed only by the next poll.
     let later = looks(&mut recorder, 200) + looks(&mut recorder, 201);
     assert!(without * 5 < later, "{without} bytes without offsets, {later} with them");
 }
 
-/// Prints how large recordings become: `--ignored --nocapture`.
+/// Prints the sizes of recordings. Run with `--ignored --nocapture`.
 #[test]
-#[ignore = "measures, and takes minutes"]
+#[ignore = "a measurement that takes minutes"]
 fn sizes_of_recordings() {
     for (topics, groups, seconds) in [(30, 20, 300), (4000, 2000, 60)] {
         let made = Made { topics, groups };

@@ -1,4 +1,4 @@
-//! What is written: looks come in, the bytes to append to the file come out.
+//! Encodes poll results as the bytes to append to a recording file.
 
 use std::collections::{BTreeSet, VecDeque};
 use std::io::{self, Write as _};
@@ -15,17 +15,17 @@ use crate::events::{Incident, keep};
 use crate::parts::{Looked, Part, Seen};
 use crate::samples::Snapshot;
 
-/// A chapter is at least so long, in milliseconds: each repeats all that is known.
+/// Minimum duration of a chapter, because each chapter repeats the full state.
 const SHORTEST: i64 = 60_000;
-/// And at most so long: reading begins at one.
+/// Maximum duration of a chapter, because a seek must read from the start of one.
 const LONGEST: i64 = 600_000;
-/// What a crash may cost, in milliseconds: so often everything is handed over.
+/// Flush interval, which bounds the data lost in a crash.
 const HELD_BACK: i64 = 1_000;
-/// zstd's own default: a stronger one costs several times the processor time for a tenth.
+/// zstd's default level. Higher levels take several times the CPU time to save a tenth of the size.
 const LEVEL: i32 = 3;
 
-/// How fast a recording may grow. Where offsets of tens of thousands of partitions move every second, they are kept as often
-/// as this allows; who serves and what happened is kept each time.
+/// Limits the growth of a recording. If tens of thousands of offsets change every second, they are recorded only as
+/// often as the budget allows. Broker status and events are always recorded.
 #[derive(Clone, Copy, Debug)]
 struct Budget {
     left: i64,
@@ -33,11 +33,11 @@ struct Budget {
 }
 
 impl Budget {
-    /// Bytes a second: 115 MB an hour.
+    /// Bytes per second: 115 MB per hour.
     const RATE: i64 = 32 << 10;
-    /// Bytes that may come at once: everything about a large cluster.
+    /// Maximum burst, which is enough for the full state of a large cluster.
     const MOST: i64 = 4 << 20;
-    /// So many bytes of text count as one that is written: packed well, they still take time to make.
+    /// This many bytes of JSON count as one written byte, because even text that compresses well takes time to produce.
     const TEXT: usize = 16;
 
     fn allows(&mut self, now: i64) -> bool {
@@ -47,16 +47,16 @@ impl Budget {
     }
 }
 
-/// Makes a recording.
+/// An encoder of recordings.
 pub struct Recorder {
-    /// What is known now.
+    /// The current cluster state.
     picture: Picture,
-    /// What happened lately: a chapter begins with it.
+    /// Recent events, which each chapter starts with.
     events: VecDeque<Incident>,
-    /// What the lines so far add up to.
+    /// The state that the lines written so far describe.
     written: Snapshot,
     seen: Seen,
-    /// Parts that were answered since offsets were written.
+    /// Parts polled successfully since offsets were last written.
     answered: BTreeSet<Part>,
     encoder: Encoder<'static, Vec<u8>>,
     chapter: Option<Chapter>,
@@ -67,16 +67,16 @@ pub struct Recorder {
 /// The chapter that is being written.
 struct Chapter {
     begun: i64,
-    /// Bytes of text that it began with, and that came since.
+    /// Size of the JSON of the initial full state, and of the changes since.
     whole: usize,
     changes: usize,
 }
 
 impl Recorder {
-    /// Begins a recording of looks that are an `interval` apart.
+    /// Starts a recording with the given poll interval.
     ///
     /// # Errors
-    /// Where zstd has no memory.
+    /// Fails if zstd cannot allocate memory.
     pub fn new(interval: Duration) -> io::Result<Recorder> {
         Ok(Recorder {
             picture: Picture { interval, ..Picture::default() },
@@ -91,7 +91,7 @@ impl Recorder {
         })
     }
 
-    /// Takes in what came of a look; what is to be appended to the file now.
+    /// Records the result of a poll. Returns the bytes to append to the file.
     pub fn take(&mut self, looked: Looked) -> io::Result<Vec<u8>> {
         let (part, is_told) = (looked.part, looked.answer.is_ok());
         if is_told {
@@ -101,27 +101,27 @@ impl Recorder {
         self.line((!is_told).then_some(part))
     }
 
-    /// Notes what no look tells: what was done from here.
+    /// Records an event that polls cannot observe, such as an operation run from `top`.
     pub fn note(&mut self, incident: Incident) -> io::Result<Vec<u8>> {
         self.picture.now = self.picture.now.max(incident.at);
         self.picture.note(incident);
         self.line(None)
     }
 
-    /// Looks are further apart from now on, or closer.
+    /// Changes the poll interval.
     pub fn pace(&mut self, interval: Duration) -> io::Result<()> {
         self.picture.interval = interval;
-        // A head says it.
+        // The interval is stored in the chapter header.
         self.end_chapter()
     }
 
-    /// Ends the recording; what is to be appended to the file.
+    /// Finishes the recording. Returns the bytes to append to the file.
     pub fn finish(mut self) -> io::Result<Vec<u8>> {
         self.end_chapter()?;
         Ok(std::mem::take(self.encoder.get_mut()))
     }
 
-    /// As if a large cluster had used up all the room there is.
+    /// Exhausts the budget, as a large cluster would.
     #[cfg(test)]
     pub(super) const fn spend_all(&mut self) {
         self.budget.left = -Budget::RATE * 60;
@@ -164,7 +164,7 @@ impl Recorder {
         Ok(ready)
     }
 
-    /// What there may be tens of thousands of.
+    /// Adds the changes to the lists that may have tens of thousands of items.
     fn lists(&mut self, change: &mut Map<String, Value>) -> io::Result<()> {
         let (old, new) = (&mut self.written, &self.picture.snapshot);
         let lists = [
@@ -181,7 +181,7 @@ impl Recorder {
         Ok(())
     }
 
-    /// All else.
+    /// Adds the changes to all other fields.
     fn rest(&mut self, change: &mut Map<String, Value>) -> io::Result<()> {
         let (old, new) = (&mut self.written, &self.picture.snapshot);
         let rest = [
@@ -206,7 +206,7 @@ impl Recorder {
         Ok(())
     }
 
-    /// Writes a line; how long it is.
+    /// Writes a line and returns its length.
     fn put(&mut self, line: &impl Serialize) -> io::Result<usize> {
         let mut text = serde_json::to_vec(line)?;
         text.push(b'\n');
@@ -214,7 +214,7 @@ impl Recorder {
         Ok(text.len())
     }
 
-    /// Ends the chapter; the next line begins another one, with an empty document.
+    /// Ends the chapter. The next line starts a new one from an empty document.
     fn end_chapter(&mut self) -> io::Result<()> {
         if self.chapter.take().is_none() {
             return Ok(());
@@ -228,7 +228,7 @@ impl Recorder {
 
 fn encoder() -> io::Result<Encoder<'static, Vec<u8>>> {
     let mut encoder = Encoder::new(Vec::new(), LEVEL)?;
-    // Damage is found, not shown.
+    // The checksum detects damage, so that corrupt data is not shown.
     encoder.include_checksum(true)?;
     Ok(encoder)
 }
