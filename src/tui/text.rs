@@ -105,11 +105,12 @@ mod tests {
 
     #[test]
     fn wraps_between_pieces() {
-        let pieces = ["broker 3 is out:", "71 replicas out,", "2 groups stand", "  next: logbus brokers describe 3"];
+        let pieces =
+            ["broker 3 is down:", "71 replicas offline,", "2 groups stalled", "  next: logbus brokers describe 3"];
         let pieces = pieces.map(str::to_owned);
         assert_eq!(
             wrapped(&pieces, 40),
-            ["broker 3 is out: 71 replicas out,", "   2 groups stand", "   next: logbus brokers describe 3"]
+            ["broker 3 is down: 71 replicas offline,", "   2 groups stalled", "   next: logbus brokers describe 3"]
         );
         assert_eq!(wrapped(&pieces, 200).len(), 1);
         assert!(wrapped(&pieces, 12).iter().all(|line| line.len() <= 12), "{:?}", wrapped(&pieces, 12));
