@@ -1,4 +1,4 @@
-//! Topics, and where and how their partitions lie.
+//! Tools for topics, partitions and replica placement.
 
 pub mod delete_records;
 pub mod get_offsets;

@@ -1,4 +1,4 @@
-//! Tools that measure.
+//! Performance test tools.
 
 pub mod consumer;
 pub(super) mod consumer_report;

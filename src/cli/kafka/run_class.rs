@@ -1,10 +1,9 @@
-//! `kafka-run-class.sh CLASS args`: the tool of a Java class, as runbooks call those that had no script of their own.
+//! `kafka-run-class.sh CLASS args`: runs a tool by its Java class, as runbooks do for tools that had no script.
 
 /// The name of the script.
 pub const NAME: &str = "kafka-run-class";
 
-/// The class among `args` and what is behind it; the script's own options and those of the virtual machine before it
-/// mean nothing here.
+/// Returns the class name and its arguments. Script and JVM options before the class are ignored.
 pub fn split(args: &[String]) -> Option<(&str, &[String])> {
     let mut at = 0;
     loop {
@@ -17,9 +16,9 @@ pub fn split(args: &[String]) -> Option<(&str, &[String])> {
     }
 }
 
-/// The tool of a class.
+/// Returns the name of the tool for a class.
 pub fn tool_of(class: &str) -> Option<&'static str> {
-    // JMX is answered with a sentence, by whatever name it is called.
+    // Both JmxTool class names map to the explanation for `kafka-jmx`.
     let is_jmx = ["org.apache.kafka.tools.JmxTool", "kafka.tools.JmxTool"].contains(&class);
     let found = super::tools().find(|tool| tool.classes.contains(&class)).map(|tool| tool.name);
     found.or(is_jmx.then_some("kafka-jmx"))
@@ -30,7 +29,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_class_has_a_tool_whatever_stands_before_it() {
+    fn finds_tool_by_class_after_script_and_jvm_options() {
         let words: Vec<String> =
             "-name x -Xmx1g kafka.tools.GetOffsetShell --topic t".split(' ').map(str::to_owned).collect();
         let (class, rest) = split(&words).unwrap();
@@ -41,7 +40,7 @@ mod tests {
 
     #[test]
     fn every_tool_can_be_called_by_its_class() {
-        // `kafka-metadata` is another name of the metadata shell, and a script alone stops brokers.
+        // `kafka-metadata` is an alias of the metadata shell, and `kafka-server-stop` is only a script.
         let by_name_alone = ["kafka-metadata", "kafka-server-stop"];
         for tool in crate::tools().filter(|tool| !by_name_alone.contains(&tool.name)) {
             assert_eq!(tool.classes.first().and_then(|class| tool_of(class)), Some(tool.name));

@@ -1,4 +1,4 @@
-//! Settings, and who may do what.
+//! Tools for configs, ACLs, client metrics and delegation tokens.
 
 pub mod acls;
 pub mod client_metrics;

@@ -1,45 +1,45 @@
-//! What one of Kafka's tools is here: a constant in its file. Help, completion, `kafka-run-class` and the JSON forms follow
-//! from it.
+//! The definition of a Kafka-named tool, which is a constant in the tool's file. Help, completions, `kafka-run-class`
+//! and JSON output are derived from it.
 
 use super::grammar::argparse::Parser;
 use super::grammar::commands::Commands;
 use super::grammar::jopt::Opt;
 use super::grammar::usage::{Stop, Streams};
 
-/// One of Kafka's tools.
+/// A Kafka-named tool.
 #[derive(Debug)]
 pub struct Tool {
     /// The name of its script, without `.sh`.
     pub name: &'static str,
-    /// The Java classes behind it, of today and of releases before.
+    /// Its Java classes, in current and earlier releases.
     pub classes: &'static [&'static str],
-    /// How its command line is read.
+    /// The parser of its command line.
     pub grammar: Grammar,
-    /// The kinds of its documents with `LOGBUS_OUTPUT=json`; `docs/kafka-tools.md` has their fields.
+    /// The document kinds that it prints with `LOGBUS_OUTPUT=json`. `docs/kafka-tools.md` lists their fields.
     pub kinds: &'static [&'static str],
-    /// Whether it gives a document a line, while it runs.
+    /// Whether it streams one document per line while it runs.
     pub lines: bool,
-    /// Whether it works on files or processes, and asks no cluster.
+    /// Whether it works on files or processes, without connecting to a cluster.
     pub offline: bool,
-    /// Runs it with the words behind its name.
+    /// Runs the tool with the arguments after its name.
     pub(super) run: fn(&[String], &mut Streams<'_>) -> Result<(), Stop>,
 }
 
-/// How a command line is read.
+/// The parser that a tool uses for its command line.
 #[derive(Clone, Copy, Debug)]
 pub enum Grammar {
-    /// By the tool alone.
+    /// The tool parses its arguments itself.
     None,
-    /// As jopt-simple does.
+    /// jopt-simple.
     Jopt(&'static [Opt]),
-    /// As argparse4j does: options alone.
+    /// argparse4j, with options only.
     Options(&'static Parser),
-    /// As argparse4j does: commands with options of their own.
+    /// argparse4j, with subcommands.
     Commands(&'static Commands),
 }
 
 impl Tool {
-    /// The options that jopt-simple would know; none where it does not read the command line.
+    /// Returns the jopt-simple option table, which is empty if the tool uses another parser.
     pub const fn options(&self) -> &'static [Opt] {
         match self.grammar {
             Grammar::Jopt(options) => options,
@@ -50,7 +50,7 @@ impl Tool {
 
 #[cfg(test)]
 impl Tool {
-    /// What a command line comes to: the exit code, standard output, and the first line of standard error.
+    /// Runs a command line, and returns the exit code, stdout and the first line of stderr.
     pub(super) fn said(&self, line: &str) -> (u8, String, String) {
         let args: Vec<String> = line.split_whitespace().map(str::to_owned).collect();
         let (mut out, mut err) = (Vec::new(), Vec::new());

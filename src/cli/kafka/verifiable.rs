@@ -1,4 +1,4 @@
-//! What the verifiable clients share: their lines of JSON, and being told to stop.
+//! Shared code of the verifiable clients: JSON events and signal handling.
 
 pub mod consumer;
 pub mod producer;
@@ -17,7 +17,7 @@ use crate::grammar::usage::{Stop, Streams};
 use crate::java::millis;
 use logbus_client::Properties;
 
-/// Parses a tool's words; no words at all print the help, and end well.
+/// Parses a tool's arguments. Without arguments, prints the help and exits with 0.
 pub(crate) fn parse(parser: &Parser, args: &[String], streams: &mut Streams<'_>) -> Result<Namespace, Stop> {
     if args.is_empty() {
         streams.out.write_all(parser.help().as_bytes())?;
@@ -25,7 +25,7 @@ pub(crate) fn parse(parser: &Parser, args: &[String], streams: &mut Streams<'_>)
     }
     match parser.parse(args) {
         Ok(options) => Ok(options),
-        // Kafka's tools take their own help for an error.
+        // Kafka's tools exit with 1 after printing their help.
         Err(Refused::Help) => {
             streams.out.write_all(parser.help().as_bytes())?;
             Err(Stop::Exit(1))
@@ -34,15 +34,15 @@ pub(crate) fn parse(parser: &Parser, args: &[String], streams: &mut Streams<'_>)
     }
 }
 
-/// What stderr gets when the command line was refused.
+/// Returns the error for an invalid command line.
 pub(crate) fn refused(parser: &Parser, message: &str, unknown: Option<&str>) -> Stop {
     Stop::Failure(parser.error(message, unknown).trim_end().to_owned())
 }
 
-/// The settings of `--command-config`, or of the option's old name.
+/// Loads the properties from `--command-config` or its deprecated name `old`.
 ///
 /// # Errors
-/// When both names are given, or the file cannot be read.
+/// Fails if both options are given, or if the file cannot be read.
 pub(crate) fn file_settings(
     parser: &Parser,
     options: &Namespace,
@@ -67,18 +67,18 @@ pub(crate) fn file_settings(
     load(file).map_err(|failure| refused(parser, &failure.message, None))
 }
 
-/// An object of JSON whose fields stay in their order.
+/// A JSON object that keeps its fields in insertion order.
 #[derive(Debug, Default)]
 pub(crate) struct Object(String);
 
 impl Object {
-    /// One more field.
+    /// Adds a field.
     pub(crate) fn with(mut self, key: &str, value: impl Into<Value>) -> Object {
         self.add(key, &value.into().to_string());
         self
     }
 
-    /// One more field, a list of objects.
+    /// Adds a field that holds a list of objects.
     pub(crate) fn with_all(mut self, key: &str, values: impl IntoIterator<Item = Object>) -> Object {
         let values: Vec<String> = values.into_iter().map(|object| object.to_string()).collect();
         self.add(key, &format!("[{}]", values.join(",")));
@@ -99,7 +99,7 @@ impl fmt::Display for Object {
     }
 }
 
-/// One line of JSON: the time, the name, and the rest.
+/// Prints an event as one line of JSON: the timestamp, the name, and then the other fields.
 pub(crate) fn event(out: &mut dyn Write, name: &str, rest: Object) -> io::Result<()> {
     let mut line = Object::default().with("timestamp", millis()).with("name", name);
     if !rest.0.is_empty() {
@@ -109,26 +109,26 @@ pub(crate) fn event(out: &mut dyn Write, name: &str, rest: Object) -> io::Result
     print(out, &line.to_string())
 }
 
-/// Prints a line of JSON, which is the same in every form of the answer.
+/// Prints a line of JSON, which is the same in every output format.
 pub(crate) fn print(out: &mut dyn Write, line: &str) -> io::Result<()> {
     answer::event(line)?;
     writeln!(out, "{line}")?;
     out.flush()
 }
 
-/// SIGTERM and SIGINT, and the exit codes that a JVM ends with on them.
+/// Listeners for SIGTERM and SIGINT.
 pub(crate) struct Told {
     terminate: Signal,
     interrupt: Signal,
 }
 
 impl Told {
-    /// Listens from now on.
+    /// Starts listening for the signals.
     pub(crate) fn listen() -> io::Result<Told> {
         Ok(Told { terminate: signal(SignalKind::terminate())?, interrupt: signal(SignalKind::interrupt())? })
     }
 
-    /// Waits for one of them.
+    /// Waits for a signal, and returns the exit code that a JVM would use for it.
     pub(crate) async fn stopped(&mut self) -> u8 {
         tokio::select! {
             _ = self.terminate.recv() => answer::TERMINATED,
@@ -142,7 +142,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn fields_stay_in_their_order_and_nothing_is_null() {
+    fn fields_keep_their_order_and_none_is_null() {
         let mut out = Vec::new();
         let part = Object::default().with("z", 1).with("a", "\"");
         event(&mut out, "records_consumed", Object::default().with("key", None::<String>).with_all("parts", [part]))

@@ -1,4 +1,4 @@
-//! `kafka-dump-log.sh`: the text of `org.apache.kafka.tools.DumpLogSegments` 4.4.0, byte for byte.
+//! `kafka-dump-log.sh`. The output matches `org.apache.kafka.tools.DumpLogSegments` 4.4.0 byte for byte.
 
 mod indexes;
 
@@ -30,7 +30,7 @@ pub(crate) const TOOL: Tool = Tool {
 
 const STRING_DECODER: &str = "org.apache.kafka.tools.api.StringDecoder";
 
-/// The options, as the table shows them.
+/// The options, in the order of the help table.
 pub const OPTIONS: &[Opt] = &[
     Opt::flag("cluster-metadata-decoder", "Read values as records of the metadata log."),
     Opt::flag("deep-iteration", "Show every record, not only the batches. Implied by --print-data-log."),
@@ -83,8 +83,8 @@ pub fn run(args: &[String], streams: &mut Streams<'_>) -> Result<(), Stop> {
     dump_files(files.trim_end_matches(',').split(','), &options, &Filter::default(), &mut |_| (), streams)
 }
 
-/// Dumps files one after another, of logs only what goes by `filter` (Kafka's tool has none), and then says what was
-/// found wrong. `progress` hears how far into a log it is.
+/// Dumps each file in turn, and then prints the problems found. Only log entries that match `filter` are printed
+/// (Kafka's tool has no filter). `progress` receives the byte position in the current log.
 pub fn dump_files<'a>(
     files: impl Iterator<Item = &'a str>,
     options: &Options,
@@ -126,9 +126,9 @@ pub fn dump_files<'a>(
     findings.print(streams.err)
 }
 
-/// What the options say about `.log` files.
+/// The options for dumping `.log` files.
 struct LogOptions<'a> {
-    /// The folder that the file lies in.
+    /// The name of the partition directory that contains the file.
     partition: String,
     deep: bool,
     contents: bool,
@@ -187,7 +187,7 @@ fn plain(options: &Options, name: &str) -> Result<Plain, Stop> {
     }
 }
 
-/// A [`DumpError`] as the Java exception that leaves `main`.
+/// Converts a [`DumpError`] to the uncaught exception that Java would print.
 fn uncaught(error: DumpError) -> Stop {
     match error {
         DumpError::Io { path, source } if source.kind() == std::io::ErrorKind::NotFound => {
@@ -210,13 +210,13 @@ fn uncaught(error: DumpError) -> Stop {
     }
 }
 
-/// The base offset in a file's name.
+/// Parses the base offset from a file name.
 fn base_offset(name: &str) -> Result<i64, Stop> {
     let stem = name.split('.').next().unwrap_or_default();
     stem.parse().map_err(|_| Stop::uncaught("java.lang.NumberFormatException", format!("For input string: \"{stem}\"")))
 }
 
-/// The file of another kind that belongs to the same segment.
+/// Returns the path of the same segment's file with another extension.
 fn beside(file: &str, name: &str, extension: &str) -> std::path::PathBuf {
     let path = std::path::absolute(file).unwrap_or_else(|_| file.into());
     path.with_file_name(format!("{}.{extension}", name.split('.').next().unwrap_or_default()))

@@ -1,7 +1,7 @@
 //! `kafka-metadata-shell.sh` (`org.apache.kafka.shell.MetadataShell`), which older runbooks call `kafka-metadata.sh`.
 //!
-//! Kafka's tool locks the data directory and refuses one in use; a segment is only ever appended to, so this one reads
-//! beside a running node.
+//! Kafka's tool locks the data directory and fails if it is in use. Segments are append-only, so this tool can read
+//! them while the node is running.
 
 use std::path::Path;
 
@@ -60,11 +60,11 @@ pub fn run(args: &[String], streams: &mut Streams<'_>) -> Result<(), Stop> {
             return Err(Stop::Failure(PARSER.error(&message, unknown.as_deref()).trim_end().to_owned()));
         }
     };
-    // What is not there is told before anything is loaded.
+    // A missing file is reported without the "Loading..." line.
     if command.is_empty() && Path::new(&file).exists() {
         writeln!(streams.out, "Loading...")?;
     }
-    // No build of this tool is a commit of Kafka's.
+    // This build does not correspond to a Kafka commit.
     let root = load(Path::new(&file), KAFKA_VERSION, "unknown").map_err(|error| {
         let missing = match &error {
             TreeError::Dump(DumpError::Io { source, .. }) => source.kind() == std::io::ErrorKind::NotFound,
@@ -84,7 +84,7 @@ pub fn run(args: &[String], streams: &mut Streams<'_>) -> Result<(), Stop> {
     Ok(converse(&mut shell, ">> ", streams.out)?)
 }
 
-/// The file, and the words that are no options.
+/// Returns the snapshot file and the positional arguments.
 fn parse(args: &[String]) -> Result<(String, Vec<String>), Refused> {
     let (mut options, mut command) = (Vec::new(), Vec::new());
     let mut words = args.iter();
@@ -108,7 +108,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_command_stands_before_or_behind_the_file() {
+    fn accepts_command_before_or_after_the_snapshot_option() {
         let parsed = |line: &str| parse(&line.split_whitespace().map(str::to_owned).collect::<Vec<_>>());
         let expected = ("f.log".to_owned(), vec!["ls".to_owned(), "/".to_owned()]);
         assert_eq!(parsed("-s f.log ls /").unwrap(), expected);

@@ -1,4 +1,4 @@
-//! `kafka-server-start.sh` (`kafka.Kafka`): `logbus broker` with Kafka's words.
+//! `kafka-server-start.sh` (`kafka.Kafka`): runs `logbus broker` with Kafka's command line.
 
 use std::fs::{self, File};
 use std::os::unix::process::CommandExt as _;
@@ -23,16 +23,16 @@ pub(crate) const TOOL: Tool = Tool {
     run,
 };
 
-/// The options, as the table shows them.
+/// The options, in the order of the help table.
 pub const OPTIONS: &[Opt] = &[
     Opt::required("override", Type::String, "", "A setting that goes before the file's, key=value; may be repeated."),
     Opt::flag("version", "Show the version and end."),
 ];
 
-/// The script's name, as it was called; its own usage begins with it.
+/// The script name, which the usage message starts with.
 const SCRIPT: &str = "kafka-server-start";
 
-/// Runs the tool: the process becomes the broker, or starts one and leaves it.
+/// Runs the tool. Replaces this process with the broker, or starts the broker in the background.
 pub fn run(args: &[String], streams: &mut Streams<'_>) -> Result<(), Stop> {
     match args.split_first() {
         None => {
@@ -46,7 +46,7 @@ pub fn run(args: &[String], streams: &mut Streams<'_>) -> Result<(), Stop> {
         Some(_) => {
             let start = Start::read(args, streams)?;
             streams.out.flush()?;
-            // The words by which one sees what runs, and by which it is found to be stopped.
+            // This command line appears in the process list, and `kafka-server-stop` finds the broker by it.
             let error = Command::new(program()?).arg0("logbus").arg("broker").args(start.words()).exec();
             Err(Stop::Failure(format!("cannot start the broker: {error}")))
         }
@@ -57,7 +57,7 @@ fn program() -> Result<PathBuf, Stop> {
     std::env::current_exe().map_err(|error| Stop::Failure(format!("cannot tell where this program is: {error}")))
 }
 
-/// What the class is given.
+/// The arguments of `kafka.Kafka`.
 #[derive(Debug, PartialEq, Eq)]
 struct Start {
     file: String,
@@ -92,7 +92,7 @@ impl Start {
             return Err(Stop::Usage(format!("Found non argument parameters: {}", options.stray().join(","))));
         }
         let words = options.values("override");
-        // Kafka takes a word without `=` for a setting that it does not know, and starts without what was meant.
+        // Kafka treats an override without `=` as an unknown config, and starts without the intended value.
         if let Some(word) = words.iter().find(|word| !word.contains('=')) {
             answer::usage();
             let message = format!("Invalid command line properties: {word}");
@@ -101,7 +101,7 @@ impl Start {
         Ok(Start { file: file.clone(), overrides: key_values(&words) })
     }
 
-    /// The same for `logbus broker`.
+    /// Returns the equivalent arguments for `logbus broker`.
     fn words(&self) -> Vec<String> {
         let mut words = vec!["--config".to_owned(), self.file.clone()];
         words
@@ -110,7 +110,7 @@ impl Start {
     }
 }
 
-/// Starts this tool again without a terminal, its output in `$LOG_DIR/kafkaServer.out`, and ends.
+/// Starts this tool again in the background, with its output in `$LOG_DIR/kafkaServer.out`.
 fn leave_running(args: &[String]) -> Result<(), Stop> {
     let set = |name: &str| std::env::var(name).ok().filter(|value| !value.is_empty());
     let directory = PathBuf::from(set("LOG_DIR").unwrap_or_else(|| "logs".to_owned()));
@@ -120,7 +120,7 @@ fn leave_running(args: &[String]) -> Result<(), Stop> {
     let out = File::create(&file).map_err(|error| cannot(&file, error))?;
     let err = out.try_clone().map_err(|error| cannot(&file, error))?;
     let mut command = Command::new(program()?);
-    // A group of its own, so that what ends the shell does not end the broker.
+    // Use a new process group, so that signals to the shell's group do not stop the broker.
     command.arg(SCRIPT).args(args).stdin(Stdio::null()).stdout(out).stderr(err).process_group(0);
     match command.spawn() {
         Ok(child) => {
@@ -132,7 +132,7 @@ fn leave_running(args: &[String]) -> Result<(), Stop> {
     }
 }
 
-/// The name that `-name` gives among the words of `$EXTRA_ARGS`.
+/// Returns the value of `-name` in `$EXTRA_ARGS`.
 fn daemon_name(extra: &str) -> &str {
     let mut words = extra.split_whitespace();
     words.find(|word| *word == "-name").and_then(|_| words.next()).unwrap_or("kafkaServer")
@@ -154,7 +154,7 @@ mod tests {
     }
 
     #[test]
-    fn the_words_of_kafka_are_those_of_the_broker() {
+    fn translates_kafka_arguments_to_broker_arguments() {
         let file = tempfile::NamedTempFile::new().unwrap();
         let path = file.path().display().to_string();
         let start = read(&format!("{path} --override a=1 --override=b=x=y")).unwrap();
@@ -173,7 +173,7 @@ mod tests {
     }
 
     #[test]
-    fn the_output_of_a_daemon_is_named_as_the_script_names_it() {
+    fn daemon_output_file_name_matches_kafka_script() {
         assert_eq!(daemon_name(""), "kafkaServer");
         assert_eq!(daemon_name("-loggc -name second"), "second");
     }

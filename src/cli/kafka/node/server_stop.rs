@@ -1,4 +1,4 @@
-//! `kafka-server-stop.sh`: a signal to the brokers of this user on this machine.
+//! `kafka-server-stop.sh`: signals the current user's brokers on this machine.
 
 use std::path::Path;
 
@@ -61,7 +61,7 @@ pub fn run(args: &[String], streams: &mut Streams<'_>) -> Result<(), Stop> {
             }
         }
     }
-    // Whether it is the one that is meant cannot be told, and no other was.
+    // No broker matched, and at least one could not be identified.
     if unknown && !met {
         writeln!(
             streams.out,
@@ -70,13 +70,13 @@ pub fn run(args: &[String], streams: &mut Streams<'_>) -> Result<(), Stop> {
         failed = true;
     }
     if !met {
-        // With 0, Kafka's script passes over it.
+        // Kafka's script ignores this and exits with 0.
         answer::missing("none of the brokers that run is the one that is meant");
     }
     if failed { Err(Stop::Exit(1)) } else { Ok(()) }
 }
 
-/// Which brokers are meant; all without either.
+/// Selects the brokers to stop. If neither field is set, all brokers match.
 #[derive(Debug, PartialEq, Eq)]
 struct Asked {
     node_id: Option<String>,
@@ -84,7 +84,7 @@ struct Asked {
 }
 
 impl Asked {
-    /// The script takes its options from anywhere among the words, and minds no others.
+    /// Parses like Kafka's script, which finds its options anywhere in the arguments and ignores all others.
     fn read(args: &[String]) -> Asked {
         let words = args.join(" ");
         let value = |name: &str| {
@@ -95,7 +95,7 @@ impl Asked {
         Asked { node_id: value("--node-id="), process_role: value("--process-role=") }
     }
 
-    /// Whether this broker is meant; `None` if that cannot be told.
+    /// Returns whether `broker` matches, or `None` if its config is unreadable.
     fn means(&self, broker: &LocalBroker) -> Option<bool> {
         if self.node_id.is_none() && self.process_role.is_none() {
             return Some(true);
@@ -123,18 +123,18 @@ mod tests {
     }
 
     #[test]
-    fn a_node_is_told_by_its_id_before_its_role() {
+    fn node_id_takes_precedence_over_role() {
         let (one, two) = (broker("1", "broker,controller"), broker("2", "controller"));
         let means = |line: &str| [&one, &two].map(|broker| asked(line).means(broker).unwrap());
         assert_eq!(means(""), [true, true]);
         assert_eq!(means("--node-id=2"), [false, true]);
-        assert_eq!(means("--process-role=controller"), [false, true], "the whole of its roles");
+        assert_eq!(means("--process-role=controller"), [false, true], "the whole role list must match");
         assert_eq!(means("--process-role=controller --node-id=1"), [true, false]);
-        assert_eq!(means("--node-id 2 --foo"), [true, true], "the script knows no other spelling");
+        assert_eq!(means("--node-id 2 --foo"), [true, true], "the script accepts only --node-id=N");
     }
 
     #[test]
-    fn who_it_is_cannot_be_told_without_its_file() {
+    fn match_is_unknown_if_config_is_unreadable() {
         let broker = LocalBroker { pid: 1, role: Err(UnreadableConfig("gone".into())) };
         assert_eq!(asked("").means(&broker), Some(true));
         assert_eq!(asked("--node-id=1").means(&broker), None);

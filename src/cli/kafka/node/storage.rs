@@ -164,7 +164,7 @@ pub fn run(args: &[String], streams: &mut Streams<'_>) -> Result<(), Stop> {
     }
 }
 
-/// A word `@file` stands for the lines of that file.
+/// Replaces each `@file` argument with the lines of that file.
 fn expanded(args: &[String]) -> Result<Vec<String>, Stop> {
     let mut words = Vec::new();
     for arg in args {
@@ -195,7 +195,7 @@ fn read_config(file: &str) -> Result<BrokerConfig, Stop> {
         .map_err(|error| Stop::uncaught("org.apache.kafka.common.config.ConfigException", error))
 }
 
-/// Every directory of the node once, the metadata log's among them.
+/// Returns the node's log directories, including the metadata log directory, without duplicates.
 pub(crate) fn directories(config: &BrokerConfig) -> Vec<PathBuf> {
     let mut all = config.log_dirs();
     if !all.contains(&config.metadata_log_dir()) {
@@ -257,7 +257,7 @@ fn list(out: &mut dyn Write, what: &str, lines: &[String]) -> std::io::Result<()
     writeln!(out)
 }
 
-/// As `MetaProperties.toString`: sorted by key.
+/// Formats like `MetaProperties.toString`, which sorts by key.
 fn shown(meta: &MetaProperties) -> String {
     let directory = meta.directory_id.map(|id| format!("directory.id={id}, ")).unwrap_or_default();
     format!("{{cluster.id={}, {directory}node.id={}, version=1}}", meta.cluster_id, meta.node_id)
@@ -275,7 +275,7 @@ mod tests {
     }
 
     #[test]
-    fn levels_and_what_they_need_are_printed_as_kafka_prints_them() {
+    fn version_mapping_and_dependencies_match_kafka() {
         let (result, text) = ran("version-mapping -r 4.0");
         assert!(result.is_ok());
         assert_eq!(
@@ -299,7 +299,7 @@ mod tests {
     }
 
     #[test]
-    fn a_file_of_words_stands_for_them() {
+    fn expands_argument_files() {
         let file = tempfile::NamedTempFile::new().unwrap();
         std::fs::write(file.path(), "-r\n3.9\n").unwrap();
         let (_, text) = ran(&format!("version-mapping @{}", file.path().display()));

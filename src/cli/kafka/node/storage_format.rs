@@ -19,10 +19,10 @@ use logbus_ops::features::{
 };
 use logbus_wire::records::metadata::{FeatureLevelRecord, MetadataRecord};
 
-/// `IBP_3_5_IV2`: from here on the metadata log has records for SCRAM credentials.
+/// `IBP_3_5_IV2`, the first metadata version with SCRAM credential records.
 const SCRAM_SINCE: i16 = 11;
 
-/// Formats the directories of `config` as the options say.
+/// Formats the directories in `config`.
 pub(crate) fn run(config: &BrokerConfig, options: &Namespace, out: &mut dyn Write) -> Result<(), Stop> {
     let failed = |text: &str| Err(Stop::Failure(text.to_owned()));
     let level = match options.value("--release-version") {
@@ -121,7 +121,7 @@ fn stopped(error: &FormatError, request: &FormatRequest<'_>) -> Stop {
                 dir.display()
             ),
         ),
-        // Kafka names the first of a map's, ours the first of the settings'.
+        // Kafka reports the first directory in hash map order, whereas our error has the first in config order.
         FormatError::AlreadyFormatted(_) => {
             let dirs = request.log_dirs.iter().map(PathBuf::as_path).chain([request.metadata_dir]);
             let mut known: Vec<&Path> = dirs.filter(|dir| dir.join(META_PROPERTIES_FILE).exists()).collect();
@@ -138,7 +138,7 @@ fn stopped(error: &FormatError, request: &FormatRequest<'_>) -> Stop {
     }
 }
 
-/// The levels of all features but `metadata.version`: those of the release, and what `--feature` says otherwise.
+/// Returns the levels of all features except `metadata.version`: the release defaults, overridden by `--feature`.
 fn levels(release: i16, options: &Namespace, is_static: bool) -> Result<BTreeMap<String, i16>, Stop> {
     let failed = |text: String| Err(Stop::Failure(text));
     let mut levels: BTreeMap<String, i16> =
@@ -181,8 +181,8 @@ fn levels(release: i16, options: &Namespace, is_static: bool) -> Result<BTreeMap
     Ok(levels)
 }
 
-/// The first records: `metadata.version`, then what is switched on. The level of `kraft.version` has no record among
-/// them: it stands in the first snapshot.
+/// Returns the bootstrap records: `metadata.version`, then the enabled features. `kraft.version` has no record here,
+/// because it is stored in the first snapshot.
 fn bootstrap(release: i16, levels: &BTreeMap<String, i16>) -> Vec<MetadataRecord> {
     let record = |name: &str, feature_level| {
         MetadataRecord::FeatureLevelRecord(FeatureLevelRecord { name: name.to_owned(), feature_level })
@@ -191,7 +191,7 @@ fn bootstrap(release: i16, levels: &BTreeMap<String, i16>) -> Vec<MetadataRecord
     [record(METADATA_VERSION, release)].into_iter().chain(on.map(|(name, level)| record(name, *level))).collect()
 }
 
-/// As `BootstrapMetadata.toString`.
+/// Formats like `BootstrapMetadata.toString`.
 fn bootstrap_text(release: i16, records: &[MetadataRecord]) -> String {
     let shown = records.iter().filter_map(|record| match record {
         MetadataRecord::FeatureLevelRecord(r) => {
@@ -205,7 +205,7 @@ fn bootstrap_text(release: i16, records: &[MetadataRecord]) -> String {
     format!("BootstrapMetadata(records=[{shown}], metadataVersionLevel={release}, source=format command)")
 }
 
-/// Where other voters will reach this controller.
+/// Returns the endpoints that other voters use to reach this controller.
 fn endpoints(config: &BrokerConfig) -> Vec<VoterEndpoint> {
     let endpoint = |l: &logbus_config::Listener| VoterEndpoint {
         listener: l.name.clone(),
@@ -215,7 +215,7 @@ fn endpoints(config: &BrokerConfig) -> Vec<VoterEndpoint> {
     config.advertised_controller_listeners().into_iter().map(endpoint).collect()
 }
 
-/// Reads `0@example.com:8082:JEXY6aqzQY-32P5TStzaFg,…` (`DynamicVoters.parse`).
+/// Parses `0@example.com:8082:JEXY6aqzQY-32P5TStzaFg,…` (`DynamicVoters.parse`).
 fn parse_voters(text: &str, listener: &str) -> Result<Vec<InitialVoter>, String> {
     let mut voters: Vec<InitialVoter> = Vec::new();
     for word in text.split(',').map(str::trim).filter(|word| !word.is_empty()) {
@@ -249,7 +249,7 @@ fn parse_voters(text: &str, listener: &str) -> Result<Vec<InitialVoter>, String>
     Ok(voters)
 }
 
-/// Reads `feature=level` as this tool does.
+/// Parses `feature=level`, with the error message of `kafka-storage`.
 pub(crate) fn parse_level(word: &str) -> Result<(String, i16), String> {
     let wrong =
         || format!("Invalid feature format: {word}. Expected format: 'feature=version' (e.g. 'group.version=1')");
@@ -295,7 +295,7 @@ mod tests {
     const ID: &str = "-t 5L6g3nShT-eMCtK--X86sw";
 
     #[test]
-    fn a_directory_is_formatted_once_and_told_about() {
+    fn formats_a_directory_once_and_shows_it_in_info() {
         let node = Node::controller();
         let (result, text) = node.run("info");
         assert!(matches!(result, Err(Stop::Exit(1))));
@@ -319,7 +319,7 @@ mod tests {
     }
 
     #[test]
-    fn users_stand_among_the_first_records_behind_the_levels() {
+    fn scram_records_follow_feature_level_records() {
         let node = Node::controller();
         let (result, text) = node.run(&format!(
             "format -s -S SCRAM-SHA-256=[name=alice,password=x] --add-scram SCRAM-SHA-512=[name=bob,password=y] {ID}"
@@ -350,7 +350,7 @@ mod tests {
     }
 
     #[test]
-    fn each_way_to_begin_a_quorum_names_its_directory() {
+    fn prints_directory_kind_for_each_quorum_option() {
         for (options, kind) in [
             ("-N", "metadata directory"),
             ("-I 3@a:1:JEXY6aqzQY-32P5TStzaFg,4@b:2:MvDxzVmcRsaTz33bUuRU6A", "dynamic metadata voter directory"),
@@ -363,7 +363,7 @@ mod tests {
     }
 
     #[test]
-    fn what_does_not_go_together_is_refused_in_kafkas_words() {
+    fn conflicting_option_errors_match_kafka() {
         let broker = Node::new(
             "process.roles=broker\nnode.id=9\nlog.dirs=DIR\nlisteners=PLAINTEXT://127.0.0.1:9092\ncontroller.listener.names=CONTROLLER\ncontroller.quorum.bootstrap.servers=127.0.0.1:9093\n",
         );

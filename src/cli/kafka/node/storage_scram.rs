@@ -1,4 +1,5 @@
-//! `kafka-storage.sh format --add-scram` (`ScramParser`): users that may log in before there is anybody to add them.
+//! `kafka-storage.sh format --add-scram` (`ScramParser`): SCRAM credentials that exist from the first start, before any
+//! administrator can add them.
 
 use std::collections::BTreeMap;
 
@@ -7,10 +8,10 @@ use bytes::Bytes;
 use logbus_model::{ScramMechanism, Uuid, base64_decode};
 use logbus_wire::records::metadata::UserScramCredentialRecord;
 
-/// Reads `SCRAM-SHA-256=[name=alice,password=secret]`, or with `salt` and `saltedpassword`, and `iterations`.
+/// Parses `SCRAM-SHA-256=[name=alice,password=secret]`. Also accepts `salt`, `saltedpassword` and `iterations`.
 ///
 /// # Errors
-/// What is wrong, in the tool's words.
+/// Returns Kafka's message for invalid input.
 pub fn parse(word: &str) -> Result<UserScramCredentialRecord, String> {
     let word = word.trim();
     let (name, list) =
@@ -22,7 +23,7 @@ pub fn parse(word: &str) -> Result<UserScramCredentialRecord, String> {
     credential(mechanism, components(list)?)
 }
 
-/// The parts between commas; as Java splits, which gives nothing for commas at the end.
+/// Parses comma-separated `key=value` pairs. Like Java's `split`, it drops trailing empty parts.
 fn components(list: &str) -> Result<BTreeMap<&str, &str>, String> {
     let mut parts: Vec<&str> = list.split(',').collect();
     while parts.len() > 1 && parts.last().is_some_and(|part| part.is_empty()) {
@@ -84,12 +85,12 @@ fn credential(mechanism: ScramMechanism, mut parts: BTreeMap<&str, &str>) -> Res
     })
 }
 
-/// 32 bytes that nobody guesses.
+/// Returns a random 32-byte salt.
 fn fresh_salt() -> Vec<u8> {
     [Uuid::random(), Uuid::random()].iter().flat_map(|id| id.0.to_be_bytes()).collect()
 }
 
-/// As the record's `toString`: Java's bytes have signs.
+/// Formats like the record's `toString`, with Java's signed bytes.
 pub(crate) fn text(record: &UserScramCredentialRecord) -> String {
     let list = |bytes: &[u8]| {
         let signed: Vec<String> = bytes.iter().map(|byte| byte.cast_signed().to_string()).collect();
@@ -111,7 +112,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_password_and_what_it_was_salted_to_make_the_same_credential() {
+    fn password_and_salted_password_give_the_same_credential() {
         let by_password = parse("SCRAM-SHA-256=[name=alice,password=pencil,salt=W22ZaJ0SNY7soEsUEjb6gQ==]").unwrap();
         let salted = "xKSVEDI6tPlSysH6mUQZOeeOp01r6B3fcJbodRPcYV0=";
         let by_hash =
@@ -127,7 +128,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_wrong_is_told_in_kafkas_words() {
+    fn parse_errors_match_kafka() {
         for (word, wrong) in [
             ("foo", "Failed to find equals sign in SCRAM argument 'foo'"),
             ("SCRAM-SHA-1=[a=b]", "The add-scram mechanism SCRAM-SHA-1 is not supported."),

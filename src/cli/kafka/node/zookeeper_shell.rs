@@ -1,7 +1,7 @@
-//! `zookeeper-shell.sh`, for runbooks from before KRaft: the paths under which ZooKeeper held what they read, answered
-//! from the cluster itself. The address is that of a broker.
+//! `zookeeper-shell.sh`, for runbooks that predate KRaft. It emulates the ZooKeeper paths that they read, with data
+//! from the cluster. The address must be a broker's.
 //!
-//! Times of registration are not in the protocol, so the `timestamp` of ZooKeeper's JSON is left out.
+//! The protocol does not expose registration times, so the `timestamp` field of ZooKeeper's JSON is omitted.
 
 use std::collections::BTreeMap;
 use std::io::BufRead;
@@ -30,7 +30,7 @@ pub(crate) const TOOL: Tool = Tool {
     run,
 };
 
-/// Partitions asked for at once.
+/// Maximum number of partitions per request.
 const PAGE: i32 = 2_000;
 
 /// Runs the tool.
@@ -39,7 +39,7 @@ pub fn run(args: &[String], streams: &mut Streams<'_>) -> Result<(), Stop> {
         let usage = "USAGE: zookeeper-shell.sh zookeeper_host:port[/path] [-zk-tls-config-file file] [args...]";
         return Err(Stop::Failure(usage.to_owned()));
     };
-    // Whoever keeps everything below a path of its own has one cluster there, and so has the address.
+    // Ignore the chroot path, because a broker address already identifies one cluster.
     let servers = address.split('/').next().unwrap_or_default();
     let config = ClientConfig::from_properties(Some(servers), &Properties::default())
         .map_err(|error| Stop::Failure(error.to_string()))?;
@@ -57,7 +57,7 @@ pub fn run(args: &[String], streams: &mut Streams<'_>) -> Result<(), Stop> {
             None => {}
             Some("quit") => break,
             Some(_) => match obey(&cluster, &words, streams) {
-                // One answer that is no does not end the session.
+                // A failed command does not end the session.
                 Err(Stop::Failure(message)) => {
                     answer::trouble("", &message);
                     writeln!(streams.err, "{message}")?;
@@ -120,7 +120,7 @@ fn parts(path: &str) -> Vec<&str> {
     path.split('/').filter(|part| !part.is_empty()).collect()
 }
 
-/// The names below a path; `None` where nothing can be.
+/// Returns the children of a path, or `None` if it is not a parent znode.
 async fn children(cluster: &Cluster, path: &str) -> logbus_ops::Result<Option<Vec<String>>> {
     let fixed = |names: &[&str]| Some(names.iter().map(|&name| name.to_owned()).collect());
     Ok(match parts(path).as_slice() {
@@ -145,7 +145,7 @@ async fn children(cluster: &Cluster, path: &str) -> logbus_ops::Result<Option<Ve
     })
 }
 
-/// What stands at a path; `None` where nothing does.
+/// Returns the data at a path, or `None` if the path does not exist.
 async fn value(cluster: &Cluster, path: &str) -> logbus_ops::Result<Option<String>> {
     Ok(match parts(path).as_slice() {
         ["brokers", "ids", id] => {
@@ -173,7 +173,7 @@ async fn value(cluster: &Cluster, path: &str) -> logbus_ops::Result<Option<Strin
             let id = quorum::describe(cluster, Side::Brokers).await?.cluster_id;
             Some(json!({"version": "1", "id": id}).to_string())
         }
-        // A directory's own value is null, as ZooKeeper prints it.
+        // ZooKeeper prints null as the data of a parent znode.
         _ => children(cluster, path).await?.map(|_| "null".to_owned()),
     })
 }
@@ -189,8 +189,8 @@ async fn settings(cluster: &Cluster, id: i32) -> logbus_ops::Result<BTreeMap<Str
     Ok(entries.filter_map(|entry| Some((entry.name, entry.value?))).collect())
 }
 
-/// `/brokers/ids/N`. The listeners are those of the broker's settings, where they may be read; the one that the cluster
-/// told otherwise.
+/// Builds `/brokers/ids/N`. The listeners come from the broker's config if it is readable, and from cluster metadata
+/// otherwise.
 fn registration(broker: &Broker, settings: &BTreeMap<String, String>) -> Value {
     let list = |name: &str| -> Vec<&str> {
         let words = settings.get(name).map(String::as_str).unwrap_or_default().split(',').map(str::trim);
@@ -232,7 +232,7 @@ fn registration(broker: &Broker, settings: &BTreeMap<String, String>) -> Value {
     json
 }
 
-/// `/brokers/topics/T`.
+/// Builds `/brokers/topics/T`.
 fn assignment(topic: &DescribedTopic) -> Value {
     let partitions: Map<String, Value> =
         topic.partitions.iter().map(|p| (p.partition.to_string(), json!(p.replicas))).collect();
@@ -245,7 +245,7 @@ fn assignment(topic: &DescribedTopic) -> Value {
     })
 }
 
-/// `/brokers/topics/T/partitions/P/state`.
+/// Builds `/brokers/topics/T/partitions/P/state`.
 fn state(topic: &DescribedTopic, index: &str, controller_epoch: i32) -> Option<Value> {
     let p = topic.partitions.iter().find(|p| p.partition.to_string() == index)?;
     Some(json!({
@@ -262,7 +262,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_json_is_what_zookeeper_held() {
+    fn json_matches_zookeeper_format() {
         let broker = Broker { id: 1, host: "kafka1".into(), port: 9092, rack: Some("r1".into()) };
         let settings = [
             ("advertised.listeners", "PLAINTEXT://kafka1:9092,SECURE://kafka1:9093"),
@@ -296,7 +296,7 @@ mod tests {
     }
 
     #[test]
-    fn the_address_may_end_in_a_path_and_the_command_follows() {
+    fn parses_address_with_chroot_and_command() {
         let words = |line: &str| line.split_whitespace().map(str::to_owned).collect::<Vec<_>>();
         let args = words("zk:2181/kafka -zk-tls-config-file f ls /brokers/ids");
         assert_eq!(address_and_command(&args), Some(("zk:2181/kafka", &words("ls /brokers/ids")[..])));

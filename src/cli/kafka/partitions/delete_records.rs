@@ -24,7 +24,7 @@ pub(crate) const TOOL: Tool = Tool {
     run,
 };
 
-/// The options, as the table shows them.
+/// The options, in the order of the help table.
 pub const OPTIONS: &[Opt] = &[
     Opt::required(
         "bootstrap-server",
@@ -71,7 +71,7 @@ pub fn run(args: &[String], streams: &mut Streams<'_>) -> Result<(), Stop> {
             let told = |result: records::Deleted| result.map_err(|code| Failure::of_code(code, None));
             deleted.into_iter().map(|(at, result)| (at, told(result))).collect()
         }
-        // In Java each partition has a future of its own, that fails alone.
+        // In Java each partition has its own future, which fails independently.
         Err(error) => {
             let failure = || Failure::of_error(&error, "deleteRecords(api=METADATA)");
             before.into_keys().map(|at| (at, Err(failure()))).collect()
@@ -90,7 +90,7 @@ pub fn run(args: &[String], streams: &mut Streams<'_>) -> Result<(), Stop> {
     Ok(())
 }
 
-/// Reads the file: the first offset to keep of each partition.
+/// Parses the offset JSON file, which has the first offset to keep in each partition.
 fn offsets(text: &str) -> Result<BTreeMap<At, i64>, String> {
     let json: Value = serde_json::from_str(text).map_err(|_| "The input string is not a valid JSON")?;
     let wrong = |what: &str, value: &Value| format!("Expected `{what}` value, received {value}");
@@ -134,7 +134,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_file_names_each_partition_once() {
+    fn rejects_malformed_files_and_duplicate_partitions() {
         let good = r#"{"partitions":[{"topic":"t","partition":0,"offset":5},{"topic":"t","partition":1,"offset":-1}],"version":1}"#;
         assert_eq!(offsets(good).unwrap(), BTreeMap::from([(("t".into(), 0), 5), (("t".into(), 1), -1)]));
         for (text, said) in [

@@ -25,7 +25,7 @@ pub(crate) const TOOL: Tool = Tool {
 
 const ABOUT: &str = "An interactive shell for getting topic-partition offsets.";
 
-/// The options, as the table shows them.
+/// The options, in the order of the help table.
 pub const OPTIONS: &[Opt] = &[
     Opt::required(
         "bootstrap-server",
@@ -112,7 +112,7 @@ fn said(error: OptionError) -> Stop {
     occurred(&error.to_string())
 }
 
-/// Reads `--time`.
+/// Parses `--time`.
 fn offset(text: &str) -> Result<OffsetAt, Stop> {
     Ok(match text {
         "-1" | "latest" => OffsetAt::Latest,
@@ -129,7 +129,7 @@ fn offset(text: &str) -> Result<OffsetAt, Stop> {
     })
 }
 
-/// Which partitions are meant.
+/// A filter on topics and partitions.
 #[derive(Debug)]
 struct Rule {
     topic: TopicPattern,
@@ -138,9 +138,9 @@ struct Rule {
 
 #[derive(Debug, PartialEq, Eq)]
 enum Partitions {
-    /// These; none stands for all.
+    /// These partitions. An empty set means all.
     Set(BTreeSet<i32>),
-    /// From the first on, up to but without the second.
+    /// A half-open range: the end is excluded.
     Range(i32, i32),
 }
 
@@ -168,7 +168,7 @@ fn rules(options: &Options) -> Result<Vec<Rule>, Stop> {
     Ok(vec![Rule { topic, partitions: Partitions::Set(set) }])
 }
 
-/// Reads `TOPIC`, `TOPIC:1`, `TOPIC:0-3`, `TOPIC:5-`, `TOPIC:-3`; the topic may be left out.
+/// Parses `TOPIC`, `TOPIC:1`, `TOPIC:0-3`, `TOPIC:5-` or `TOPIC:-3`. The topic is optional.
 fn rule(text: &str, pattern: impl Fn(&str) -> Result<TopicPattern, Stop>) -> Result<Rule, Stop> {
     let invalid = || occurred(&format!("org.apache.kafka.tools.TerseException: Invalid rule specification: {text}"));
     let (topic, partitions) = text.split_once(':').unwrap_or((text, ""));
@@ -204,7 +204,7 @@ mod tests {
     }
 
     #[test]
-    fn partitions_are_named_one_by_one_or_by_ranges() {
+    fn selects_partitions_by_id_or_range() {
         let rules = of("--topic-partitions a:1,b:0-3,c.,d:5-,:-2").unwrap();
         let taken =
             |topic: &str| -> Vec<i32> { (0..8).filter(|p| rules.iter().any(|rule| rule.takes(topic, *p))).collect() };
@@ -217,7 +217,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_partition_is_refused_in_kafkas_words() {
+    fn invalid_partition_errors_match_kafka() {
         assert_eq!(
             of("--topic-partitions a:x").unwrap_err(),
             "Error occurred: org.apache.kafka.tools.TerseException: Invalid rule specification: a:x"

@@ -22,10 +22,10 @@ pub(crate) const TOOL: Tool = Tool {
     run,
 };
 
-/// How long an election may take: the tool sets `default.api.timeout.ms` and `request.timeout.ms` to it.
+/// The election timeout. Kafka's tool uses it for `default.api.timeout.ms` and `request.timeout.ms`.
 const TIMEOUT: std::time::Duration = std::time::Duration::from_secs(30);
 
-/// The options, as the table shows them.
+/// The options, in the order of the help table.
 pub const OPTIONS: &[Opt] = &[
     Opt::required("admin.config", Type::String, "config file", "The old name of --command-config."),
     Opt::flag("all-topic-partitions", "Every partition that can have another leader by an election of that type."),
@@ -93,7 +93,7 @@ pub fn run(args: &[String], streams: &mut Streams<'_>) -> Result<(), Stop> {
 
 type Wanted = (ElectionType, Option<Vec<(String, i32)>>);
 
-/// The rules between options.
+/// Validates the options, and returns the election type and the partitions.
 fn check(options: &Options) -> Result<Wanted, Stop> {
     let said = |error: OptionError| Stop::Failure(error.to_string());
     let failed = |text: String| Err(Stop::Failure(text));
@@ -228,7 +228,7 @@ mod tests {
     }
 
     #[test]
-    fn the_rules_between_options_are_kafkas() {
+    fn option_validation_matches_kafka() {
         let base = "--bootstrap-server a:1 --election-type preferred";
         for (line, expected) in [
             ("".to_owned(), "Missing required option(s): bootstrap-server, election-type"),
@@ -252,7 +252,7 @@ mod tests {
     }
 
     #[test]
-    fn each_outcome_has_its_line() {
+    fn prints_a_line_for_each_outcome() {
         let election = |partition, outcome| Election { topic: "t".into(), partition, outcome };
         let refusal = logbus_ops::Refusal { code: logbus_model::ErrorCode::PreferredLeaderNotAvailable, message: None };
         let mut out = Vec::new();

@@ -24,7 +24,7 @@ pub(crate) const TOOL: Tool = Tool {
     run,
 };
 
-/// The options, as the table shows them.
+/// The options, in the order of the help table.
 pub const OPTIONS: &[Opt] = &[
     Opt::required(
         "bootstrap-server",
@@ -74,7 +74,7 @@ pub fn run(args: &[String], streams: &mut Streams<'_>) -> Result<(), Stop> {
             match directories {
                 Ok(directories) => drop(found.insert(id, directories)),
                 Err(error) => {
-                    // Java's words do not say who did not answer.
+                    // Java's message does not name the broker that failed to respond.
                     let _ = vouch(&cluster, streams).await;
                     return Err(failed(error.into()));
                 }
@@ -88,7 +88,7 @@ pub fn run(args: &[String], streams: &mut Streams<'_>) -> Result<(), Stop> {
     })
 }
 
-/// Tells what was found, as the native command has it; a topic that is nowhere is missed.
+/// Reports the directories in the JSON format of the native command. A topic with no replicas is reported as missing.
 fn tell(brokers: &BTreeMap<i32, Vec<LogDirDescription>>, topics: &[String]) {
     answer::of("log-dirs");
     for (id, dir) in brokers.iter().flat_map(|(id, dirs)| dirs.iter().map(move |dir| (id, dir))) {
@@ -134,7 +134,7 @@ fn comma(ids: &[i32]) -> String {
     ids.iter().map(i32::to_string).collect::<Vec<_>>().join(",")
 }
 
-/// The line of JSON, its keys and lists in the order in which Java's maps yield them.
+/// Builds the JSON output, with keys and lists in the iteration order of Java's maps.
 fn document(brokers: BTreeMap<i32, Vec<LogDirDescription>>, topics: &[String]) -> Value {
     let shown = |topic: &String| topics.is_empty() || topics.contains(topic);
     let directory = |dir: LogDirDescription| {
@@ -172,7 +172,7 @@ mod tests {
     use logbus_model::ErrorCode;
 
     #[test]
-    fn the_document_has_kafkas_keys_in_kafkas_order() {
+    fn json_keys_and_order_match_kafka() {
         let replica = |topic: &str, partition| log_dirs::Replica {
             topic: topic.into(),
             partition,

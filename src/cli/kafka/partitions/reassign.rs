@@ -37,7 +37,7 @@ pub(crate) const TOOL: Tool = Tool {
     run,
 };
 
-/// The options, as the table shows them.
+/// The options, in the order of the help table.
 pub const OPTIONS: &[Opt] = &[
     Opt::flag("additional", "With --execute: beside moves that are under way; also changes the throttle of those."),
     Opt::required(
@@ -104,12 +104,12 @@ pub const OPTIONS: &[Opt] = &[
 
 const ABOUT: &str = "This tool helps to move topic partitions between replicas.";
 const ACTIONS: [&str; 5] = ["generate", "execute", "verify", "cancel", "list"];
-/// How the tool's work ended before its end.
+/// The reason why an action failed.
 enum ReassignError {
     Stop(Stop),
-    /// `TerseException`: the message alone.
+    /// A `TerseException`, of which only the message is printed.
     Terse(String),
-    /// Any other, with the exceptions that caused it.
+    /// Any other exception, with its causes.
     Thrown(Failure, Vec<Failure>),
 }
 
@@ -137,7 +137,7 @@ impl From<OptionError> for ReassignError {
     }
 }
 
-/// The exception out of a future, with what the call is named in timeouts.
+/// Returns a function that wraps an error in an `ExecutionException`. `call` names the request in timeout messages.
 fn future(call: &'static str) -> impl Fn(OpsError) -> ReassignError {
     move |error| nested(Failure::of_error(&error, call))
 }
@@ -159,7 +159,7 @@ pub fn run(args: &[String], streams: &mut Streams<'_>) -> Result<(), Stop> {
             answer::missing(&message);
             format!("{message}\n")
         }
-        // Java's trace follows, and ends with an empty line; its first line and its cause are kept.
+        // Java prints a stack trace and an empty line. Only the first line and the causes are kept here.
         Err(ReassignError::Thrown(failure, causes)) => {
             let cause: String = causes.iter().map(|cause| format!("Caused by: {cause}\n")).collect();
             format!("Error: {}\n{failure}\n{cause}\n", failure.message)
@@ -169,7 +169,7 @@ pub fn run(args: &[String], streams: &mut Streams<'_>) -> Result<(), Stop> {
     Err(Stop::Exit(1))
 }
 
-/// The rules between options (`validateAndParseArgs`).
+/// Validates option combinations (`validateAndParseArgs`), and returns the action.
 fn check(options: &Options) -> Result<&'static str, Stop> {
     let mut given = ACTIONS.into_iter().filter(|action| options.has(action));
     let (Some(action), None) = (given.next(), given.next()) else {
@@ -219,7 +219,7 @@ fn check(options: &Options) -> Result<&'static str, Stop> {
     }
 }
 
-/// A cluster, and whether it is reached through its controllers.
+/// A cluster handle, and whether it connects to the controllers.
 struct Site {
     cluster: Cluster,
     by_controller: bool,
@@ -271,7 +271,7 @@ async fn connect(options: &Options) -> Result<Site, ReassignError> {
         |error: ClientError| ReassignError::from(Failure::of_settings(&error, "Failed to create new KafkaAdminClient"));
     let mut config = resolved(list, &properties).map_err(invalid)?;
     if by_controller {
-        // Any controller tells which is active; the rest is asked of that one.
+        // Any controller can report the active controller, which then gets all further requests.
         let request = DescribeClusterRequest { endpoint_type: 2, ..Default::default() };
         let entry = Cluster::new(config.clone());
         let asked = entry.request(Target::Any, &request).await.map_err(OpsError::from);
@@ -299,7 +299,7 @@ fn plan(options: &Options) -> Result<Vec<Entry>, ReassignError> {
     Ok(file::parse(&read(path)?).map_err(|error| text::of_plan(&error))?)
 }
 
-/// The replicas of whole topics as they are. Which topic is missing is told in the tool's own words.
+/// Returns the current replica assignment of the topics. A missing topic fails with the tool's own message.
 async fn assignments(cluster: &Cluster, topics: &[String]) -> Result<BTreeMap<At, Vec<i32>>, ReassignError> {
     let metadata = cluster.metadata(Topics::Named(topics)).await.map_err(OpsError::from);
     let metadata = metadata.map_err(future("describeTopics"))?;
@@ -317,7 +317,7 @@ async fn assignments(cluster: &Cluster, topics: &[String]) -> Result<BTreeMap<At
     Ok(found)
 }
 
-/// The log directories of replicas on brokers that are there.
+/// Returns the log directories of the replicas that are on live brokers.
 async fn log_dirs(cluster: &Cluster, replicas: &BTreeMap<At, Vec<i32>>) -> Result<LogDirs, ReassignError> {
     let metadata = cluster.metadata(Topics::None).await.map_err(OpsError::from).map_err(future("describeCluster"))?;
     let all = replicas.iter().flat_map(|(at, ids)| ids.iter().map(move |id| (at.clone(), *id)));
@@ -343,7 +343,7 @@ async fn verify(
         let (current, done) = match (moving.get(&entry.at()), metadata.topics.get(&entry.topic)) {
             (Some(moving), _) => (moving.replicas.clone(), false),
             (None, Some(topic)) if topic.error == ErrorCode::None => {
-                // The list is asked by its index, and the check before that is off by one.
+                // Kafka's tool indexes into the list, and its bounds check is off by one.
                 let index = usize::try_from(entry.partition).unwrap_or(usize::MAX);
                 let partition = topic.partitions.get(index);
                 if partition.is_none() && index <= topic.partitions.len() {
@@ -415,7 +415,7 @@ async fn clear_throttles(site: &Site, entries: &[Entry], streams: &mut Streams<'
         throttle::clear_topics(cluster, &topics).await
     };
     cleared.map_err(|error| match error {
-        // Unlike for other requests, the broker names the topic that is not there.
+        // For this request, unlike others, the broker's message names the missing topic.
         OpsError::Client(ClientError::Refused { code, message, .. }) => {
             nested(Failure::of_code(code, message.as_deref()))
         }

@@ -1,4 +1,4 @@
-//! The sentences of `kafka-reassign-partitions`.
+//! Output formatting for `kafka-reassign-partitions`.
 
 use std::collections::BTreeMap;
 
@@ -9,45 +9,45 @@ use logbus_ops::reassign::file::PlanFileError;
 use logbus_ops::reassign::name;
 use logbus_ops::reassign::requests::{Moving, OnDisk};
 
-/// Between a list and its end.
+/// The error for `--execute` without `--additional` while a reassignment is in progress.
 pub(crate) const IN_THE_WAY: &str = "Cannot execute because there is an existing partition assignment.  Use --additional to override this and create a new partition assignment in addition to the existing one. The --additional flag can also be used to change the throttle by resubmitting the current reassignment.";
 
 /// Printed whenever a throttle is set.
 pub(crate) const VERIFY_LATER: &str =
     "Warning: You must run --verify periodically, until the reassignment completes, to ensure the throttle is removed.";
 
-/// `s` unless there is one.
+/// Returns the plural suffix for `count`.
 pub(crate) fn plural(count: usize) -> &'static str {
     if count == 1 { "" } else { "s" }
 }
 
-/// `t-0,t-1`.
+/// Formats partitions as `t-0,t-1`.
 pub(crate) fn names<'a>(partitions: impl Iterator<Item = &'a At>) -> String {
     partitions.map(name).collect::<Vec<_>>().join(",")
 }
 
-/// `1,2,3`.
+/// Formats broker IDs as `1,2,3`.
 pub(crate) fn ids(ids: &[i32]) -> String {
     ids.iter().map(i32::to_string).collect::<Vec<_>>().join(",")
 }
 
-/// `t-0-2`: a replica, as Kafka names one.
+/// Formats a replica as Kafka does: `t-0-2`.
 pub(crate) fn replica((at, id): &(At, i32)) -> String {
     format!("{}-{id}", name(at))
 }
 
-/// How a partition stands against what was asked for.
+/// The state of a partition compared with its target assignment.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct State {
-    /// The replicas that it has.
+    /// The current replicas.
     pub(crate) current: Vec<i32>,
-    /// Those that were asked for.
+    /// The target replicas.
     pub(crate) target: Vec<i32>,
-    /// Whether nothing moves it.
+    /// Whether the partition has no reassignment in progress.
     pub(crate) done: bool,
 }
 
-/// The answer of `--verify` about partitions.
+/// Formats the partition section of `--verify`.
 pub(crate) fn states(states: &BTreeMap<At, State>) -> String {
     let mut lines = vec!["Status of partition reassignment:".to_owned()];
     for (at, state) in states {
@@ -67,7 +67,7 @@ pub(crate) fn states(states: &BTreeMap<At, State>) -> String {
     lines.join("\n")
 }
 
-/// The answer of `--verify` about log directories; in the tool's order, brokers first.
+/// Formats the log directory section of `--verify`. Like Kafka's tool, it sorts by broker first.
 pub(crate) fn log_dir_states(wanted: &BTreeMap<(At, i32), String>, found: &BTreeMap<(At, i32), OnDisk>) -> String {
     let mut order: Vec<_> = wanted.iter().collect();
     order.sort_rows_by_key(|((at, id), _)| (*id, at));
@@ -95,7 +95,7 @@ pub(crate) fn log_dir_states(wanted: &BTreeMap<(At, i32), String>, found: &BTree
     order.into_iter().map(line).collect::<Vec<_>>().join("\n")
 }
 
-/// The answer of `--list`.
+/// Formats the output of `--list`.
 pub(crate) fn listed(moving: &BTreeMap<At, Moving>) -> String {
     if moving.is_empty() {
         return "No partition reassignments found.".to_owned();
@@ -110,11 +110,11 @@ pub(crate) fn listed(moving: &BTreeMap<At, Moving>) -> String {
     lines.join("\n")
 }
 
-/// The Java exception for a plan that cannot be used.
+/// Returns the Java exception for an invalid plan file.
 pub(crate) fn of_plan(error: &PlanFileError) -> Failure {
     const OPERATION: &str = "org.apache.kafka.tools.AdminOperationException";
     match error {
-        // Jackson tells a field that is missing from text that is no JSON.
+        // Jackson throws different exceptions for a missing field and for invalid JSON.
         PlanFileError::Json(text) => {
             match text.strip_prefix("missing field ").and_then(|rest| rest.split(" at ").next()) {
                 Some(field) => Failure::of(
@@ -138,7 +138,7 @@ mod tests {
     }
 
     #[test]
-    fn partitions_are_told_as_kafkas_tool_tells_them() {
+    fn partition_states_match_kafka() {
         let state =
             |current: &[i32], target: &[i32], done| State { current: current.into(), target: target.into(), done };
         let told = states(&BTreeMap::from([
@@ -155,7 +155,7 @@ mod tests {
     }
 
     #[test]
-    fn log_directories_are_told_by_broker() {
+    fn log_dir_states_are_sorted_by_broker() {
         let wanted: BTreeMap<_, _> =
             [(0, 2), (0, 1), (1, 1), (2, 1), (3, 1)].map(|(p, id)| ((at(p), id), "/b".to_owned())).into();
         let on = |current: Option<&str>, future: Option<&str>| OnDisk {
@@ -182,7 +182,7 @@ mod tests {
     }
 
     #[test]
-    fn moves_are_listed_with_what_is_added_and_removed() {
+    fn lists_adding_and_removing_replicas() {
         assert_eq!(listed(&BTreeMap::new()), "No partition reassignments found.");
         let moving = Moving { replicas: vec![2, 3, 1], adding: vec![2, 3], removing: vec![1] };
         let grown = Moving { replicas: vec![1, 2], adding: vec![2], removing: vec![] };

@@ -28,7 +28,7 @@ pub(crate) const TOOL: Tool = Tool {
 const ABOUT: &str = "Validate that all replicas for a set of topics have the same data.";
 const CLASS: &str = "org.apache.kafka.tools.ReplicaVerificationTool";
 
-/// The options, as the table shows them.
+/// The options, in the order of the help table.
 pub const OPTIONS: &[Opt] = &[
     Opt::required(
         "broker-list",
@@ -46,7 +46,7 @@ pub const OPTIONS: &[Opt] = &[
     VERSION,
 ];
 
-/// Runs the tool: until it is killed, or replicas have different offsets.
+/// Runs the tool until it is killed or finds replicas with different offsets.
 pub fn run(args: &[String], streams: &mut Streams<'_>) -> Result<(), Stop> {
     let notice = format!("This tool is deprecated and may be removed in a future major release. ({CLASS})");
     log4j("WARN", notice, streams.err)?;
@@ -112,7 +112,7 @@ fn told(failure: &Failure) -> Stop {
     Stop::Failure(failure.message.clone())
 }
 
-/// Reads `--time`.
+/// Parses `--time`.
 fn offset(time: i64, partitions: &[At]) -> Result<OffsetAt, Stop> {
     match time {
         -1 => Ok(OffsetAt::Latest),
@@ -164,7 +164,7 @@ fn document(difference: &Difference) -> Value {
     }
 }
 
-/// The largest lag, told once in a while.
+/// The periodic report of the maximum lag.
 struct Report {
     partitions: usize,
     every: i64,
@@ -214,7 +214,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_report_names_the_first_of_the_largest_lags() {
+    fn reports_first_partition_with_max_lag() {
         let verified = |topic: &str, offset, lag| Verified { at: (topic.to_owned(), 0), offset, lag };
         let mut report = Report::new(3, -1);
         let rows = [verified("a", 10, 0), verified("b", 7, 2), verified("c", 1, 2)];
@@ -222,7 +222,7 @@ mod tests {
             report.after(&rows).as_deref(),
             Some("max lag is 2 for partition b-0 at offset 7 among 3 partitions")
         );
-        assert_eq!(Report::new(1, 60_000).after(&rows), None, "it is not yet time");
+        assert_eq!(Report::new(1, 60_000).after(&rows), None, "the report interval has not elapsed");
         let unknown = [verified("a", 10, -11)];
         assert_eq!(
             Report::new(1, -1).after(&unknown).as_deref(),
@@ -231,7 +231,7 @@ mod tests {
     }
 
     #[test]
-    fn differences_are_told_in_kafkas_words() {
+    fn difference_messages_match_kafka() {
         let at = ("t1".to_owned(), 0);
         assert_eq!(
             text(&Difference::Offset { at: at.clone(), first: (1, 5), other: (2, 6) }),

@@ -34,7 +34,7 @@ pub(crate) const TOOL: Tool = Tool {
 
 const ALTER_CONFIGS_ELSEWHERE: &str = " (To alter topic configurations, the kafka-configs tool can be used.)";
 
-/// The options, as the table shows them.
+/// The options, in the order of the help table.
 pub const OPTIONS: &[Opt] = &[
     Opt::flag("alter", "Give a topic more partitions. Settings are changed with the kafka-configs tool."),
     Opt::flag(
@@ -90,7 +90,7 @@ pub const OPTIONS: &[Opt] = &[
         "under-min-isr-partitions",
         "With --describe: only partitions with fewer replicas in sync than min.insync.replicas asks for.",
     ),
-    // As the runbooks have it; Kafka's own parser takes no short forms.
+    // Runbooks use this short form, although Kafka's own parser rejects abbreviations.
     Opt::flag("under-replicated", "The same as --under-replicated-partitions.").hidden(),
     Opt::flag(
         "under-replicated-partitions",
@@ -119,7 +119,7 @@ pub fn run(args: &[String], streams: &mut Streams<'_>) -> Result<(), Stop> {
     check(&options, streams)?;
     let cluster = match connect(&options) {
         Ok(cluster) => cluster,
-        // Java's client looks for addresses while the command runs.
+        // The Java client resolves the addresses while the command runs.
         Err(failure) if failure.message.starts_with(STILL_UNRESOLVED) => return Err(failed(failure, streams)?),
         Err(failure) => return Err(Stop::Failure(failure.message)),
     };
@@ -141,12 +141,12 @@ pub fn run(args: &[String], streams: &mut Streams<'_>) -> Result<(), Stop> {
 fn failed(failure: Failure, streams: &mut Streams<'_>) -> io::Result<Stop> {
     writeln!(streams.out, "Error while executing topic command : {}", failure.message)?;
     streams.out.flush()?;
-    // Java's log line goes on with the stack; the logger's name stands behind that.
+    // Java follows this line with the stack trace and then the logger name.
     log4j("ERROR", failure, streams.err)?;
     Ok(Stop::Exit(1))
 }
 
-/// The rules between options (`TopicCommandOptions.checkArgs`).
+/// Validates option combinations (`TopicCommandOptions.checkArgs`).
 fn check(options: &Options, streams: &mut Streams<'_>) -> Result<(), Stop> {
     let has = |name| options.has(name);
     if ACTIONS.iter().filter(|action| has(action)).count() != 1 {
@@ -229,7 +229,7 @@ async fn act(cluster: &Cluster, options: &Options, streams: &mut Streams<'_>) ->
     }
 }
 
-/// Tells what became of topics; the failure of the first is told once more where the tool stops for it.
+/// Reports the outcome for each topic. If the tool then fails, the first error is recorded a second time.
 fn tell(action: &str, outcomes: &[Outcome]) {
     answer::of(answer::ACTIONS);
     for outcome in outcomes {
@@ -242,7 +242,7 @@ fn tell(action: &str, outcomes: &[Outcome]) {
     }
 }
 
-/// What `--create` and `--alter` are told about a topic.
+/// Reads the topic definition for `--create` and `--alter`.
 fn wanted(options: &Options) -> Result<NewTopic, ActionError> {
     let name = options.value("topic")?.unwrap_or_default().to_owned();
     let partitions = options.number::<i32>("partitions")?;
@@ -264,7 +264,7 @@ fn wanted(options: &Options) -> Result<NewTopic, ActionError> {
     Ok(NewTopic { name, partitions, replication_factor, assignment, configs })
 }
 
-/// `1:2,2:3` is two partitions with two replicas each.
+/// Parses a replica assignment: `1:2,2:3` is two partitions with two replicas each.
 fn parse_assignment(text: &str) -> Result<Vec<Vec<i32>>, Failure> {
     let mut assignment: Vec<Vec<i32>> = Vec::new();
     for (partition, list) in text.split(',').enumerate() {
@@ -333,7 +333,7 @@ async fn create(cluster: &Cluster, options: &Options, out: &mut dyn Write) -> Re
             answer::of(answer::ACTIONS);
             Ok(())
         }
-        // A value of the wrong type is found by the Java tool itself, before it asks the broker.
+        // The Java tool detects a value of the wrong type itself, before it sends the request.
         Some(Err(refusal)) if refusal.text().starts_with("Invalid value ") => {
             Err(Failure::of("org.apache.kafka.common.config.ConfigException", refusal.text()).into())
         }
@@ -373,7 +373,7 @@ async fn alter(cluster: &Cluster, options: &Options) -> Result<(), ActionError> 
     outcomes.into_iter().try_for_each(|outcome| outcome.result.map_err(|refusal| Failure::from(refusal).into()))
 }
 
-/// The topics that `--topic` matches, sorted; all of them without it.
+/// Returns the sorted topics that match `--topic`, or all topics if it is absent.
 async fn matching(cluster: &Cluster, options: &Options) -> Result<Vec<String>, ActionError> {
     let metadata = cluster.metadata(Topics::All).await.map_err(|e| Failure::of_error(&e.into(), "listTopics"))?;
     let pattern = match options.value("topic")? {
@@ -391,7 +391,7 @@ async fn matching(cluster: &Cluster, options: &Options) -> Result<Vec<String>, A
     Ok(names)
 }
 
-/// The same, but none at all is an error unless `--if-exists` says otherwise.
+/// Like [`matching_topics`], but no match is an error unless `--if-exists` is given.
 async fn existing(cluster: &Cluster, options: &Options) -> Result<Vec<String>, ActionError> {
     let names = matching(cluster, options).await?;
     match options.value("topic")? {

@@ -29,7 +29,7 @@ pub(crate) const TOOL: Tool = Tool {
     run,
 };
 
-/// The options, as the table shows them.
+/// The options, in the order of the help table.
 pub const OPTIONS: &[Opt] = &[
     options::BOOTSTRAP_SERVER,
     reading::COMMAND_CONFIG,
@@ -53,7 +53,7 @@ pub const OPTIONS: &[Opt] = &[
     VERSION,
 ];
 
-/// An error behind the parser: its message alone.
+/// Converts an error that occurs after parsing. Only its message is printed.
 fn told(error: impl ToString) -> Stop {
     Stop::Failure(error.to_string())
 }
@@ -92,7 +92,7 @@ struct Plan {
     records: i64,
     timeout: i64,
     interval: i64,
-    /// Records that one poll of Kafka's consumer gives out at most: the tool stops between two polls.
+    /// `max.poll.records`. Kafka's tool stops only between polls.
     poll_records: i64,
     dates: DateFormat,
 }
@@ -141,7 +141,7 @@ impl Plan {
             heard = millis();
             let mut now = heard;
             while report.records() < self.records && now - heard <= self.timeout {
-                // A join that takes longer than the tool is to wait must not hold it.
+                // A slow group join must not keep the tool running past its timeout.
                 let left = Duration::from_millis((self.timeout - (millis() - heard)).max(0).unsigned_abs() + 100);
                 let polled = tokio::time::timeout(left, consumer.poll(Duration::from_millis(100))).await;
                 report.rebalanced(consumer.rebalance_time());
@@ -161,14 +161,14 @@ impl Plan {
             }
             let ended = millis();
             self.finish(&report, ended, streams)?;
-            // Whether the group hears of it does not change what was measured.
+            // A failure to close does not affect the measurements.
             let _ = consumer.close().await;
             return Ok(());
         }
         self.finish(&report, millis(), streams)
     }
 
-    /// Says why nobody answers, as the Java client does, and gives whether to go on.
+    /// Logs a connection error like the Java client, and backs off. Returns whether to retry.
     async fn patience(&self, error: &ClientError, heard: i64, streams: &mut Streams<'_>) -> Result<bool, Stop> {
         let now = jiff::Zoned::now().strftime("%Y-%m-%d %H:%M:%S,%3f").to_string();
         writeln!(streams.err, "[{now}] WARN {} {error} (org.apache.kafka.clients.NetworkClient)", self.who)?;
@@ -176,7 +176,7 @@ impl Plan {
         Ok(millis() - heard <= self.timeout)
     }
 
-    /// Counts the records of an answer, up to the end of the poll in which there were enough.
+    /// Counts the records of a fetch response, up to the end of the poll that reaches the limit.
     fn take(
         &self,
         fetched: Vec<PartitionRecords>,
@@ -226,13 +226,13 @@ impl Plan {
     }
 }
 
-/// The topics to read; the outer error is worth another try.
+/// Returns the topics to consume. The outer error may be retriable.
 async fn topics(
     cluster: &Cluster,
     options: &Options,
     settings: &ConsumerConfig,
 ) -> Result<Result<Vec<String>, Stop>, ClientError> {
-    // Joining the group would go on trying in silence for longer than the tool is to wait.
+    // Connect first, because a group join would retry silently for longer than the tool's timeout.
     cluster.connection(Target::Any).await?;
     let value = |name| options.value(name).map_err(|error: OptionError| told(error));
     let pattern = match (value("topic"), value("include")) {
@@ -275,7 +275,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_command_line_is_judged_in_kafkas_words() {
+    fn usage_errors_match_kafka() {
         for (line, expected) in [
             ("", "This tool is used to verify the consumer performance."),
             ("--topic t", "Missing required argument \"[bootstrap-server]\""),
@@ -297,7 +297,7 @@ mod tests {
     }
 
     #[test]
-    fn values_are_read_behind_the_header() {
+    fn validates_values_after_printing_the_header() {
         let heads = format!("{}\n", header(false));
         for (words, expected) in [
             ("--num-records x", "Cannot parse argument 'x' of option num-records"),

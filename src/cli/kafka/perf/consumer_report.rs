@@ -1,4 +1,4 @@
-//! What `kafka-consumer-perf-test` counts and prints: a row for each interval, or one in the end.
+//! Statistics of `kafka-consumer-perf-test`: one row per interval, or one summary row.
 
 use std::time::Duration;
 
@@ -8,11 +8,11 @@ use crate::answer;
 use crate::java::date_format::DateFormat;
 use crate::java::{fixed, millis};
 
-/// The kind of its documents.
+/// The document kind of its JSON output.
 const KIND: &str = "consumer-perf";
 const MIB: f64 = 1024.0 * 1024.0;
 
-/// The line that names the columns.
+/// Returns the header line.
 pub fn header(detailed: bool) -> String {
     let first = if detailed { "time, threadId" } else { "start.time, end.time" };
     format!(
@@ -20,7 +20,7 @@ pub fn header(detailed: bool) -> String {
     )
 }
 
-/// Counters over a run, and where they stood at the last row.
+/// The counters of a run, and their values at the last row.
 #[derive(Debug)]
 pub struct Report<'a> {
     dates: &'a DateFormat,
@@ -42,7 +42,7 @@ struct Reported {
 }
 
 impl<'a> Report<'a> {
-    /// Nothing counted yet.
+    /// Creates an empty report that starts now.
     pub fn new(interval: i64, detailed: bool, dates: &'a DateFormat) -> Report<'a> {
         Report::started(millis(), interval, detailed, dates)
     }
@@ -52,17 +52,17 @@ impl<'a> Report<'a> {
         Report { dates, detailed, interval, start, records: 0, bytes: 0, rebalance: 0, reported }
     }
 
-    /// Records so far.
+    /// Returns the number of records so far.
     pub const fn records(&self) -> i64 {
         self.records
     }
 
-    /// The time that joining the group has taken so far.
+    /// Sets the total time spent in rebalances so far.
     pub fn rebalanced(&mut self, total: Duration) {
         self.rebalance = total.as_millis() as i64;
     }
 
-    /// Counts a record of the answer that came at `now`; gives the row to print when an interval is over.
+    /// Counts a record that was received at `now`. Returns the row to print if an interval has ended.
     pub fn record(&mut self, bytes: usize, now: i64) -> Option<String> {
         self.records += 1;
         self.bytes += bytes as u64;
@@ -106,14 +106,14 @@ impl<'a> Report<'a> {
         )
     }
 
-    /// The row for the whole run; none when there is one for each interval.
+    /// Returns the summary row, or `None` if there is one row per interval.
     pub fn summary(&self, ended: i64) -> Option<String> {
         if self.detailed {
             return None;
         }
         let elapsed = (ended - self.start) as f64 / 1000.0;
         let fetch = ended - self.start - self.rebalance;
-        // What took less than a millisecond counts as one, so that its rate is finite.
+        // Round a fetch time of 0 up to 1 ms, so that the rate is finite.
         let fetching = if fetch == 0 && self.records > 0 { 0.001 } else { fetch as f64 / 1000.0 };
         let mib = self.bytes as f64 / MIB;
         let records = self.records as f64;
@@ -157,7 +157,7 @@ mod tests {
     }
 
     #[test]
-    fn a_run_is_one_row() {
+    fn prints_one_summary_row() {
         let dates = DateFormat::new("'D'").unwrap();
         let mut report = Report::started(1_000, 5_000, false, &dates);
         report.rebalanced(Duration::from_millis(500));
@@ -168,7 +168,7 @@ mod tests {
     }
 
     #[test]
-    fn intervals_are_rows_of_their_own_and_leave_no_summary() {
+    fn detailed_mode_prints_interval_rows_and_no_summary() {
         let dates = DateFormat::new("'D'").unwrap();
         let mut report = Report::started(0, 1_000, true, &dates);
         assert_eq!(report.record(1 << 20, 999), None);
@@ -183,7 +183,7 @@ mod tests {
     }
 
     #[test]
-    fn nothing_read_in_no_time_is_not_a_number() {
+    fn empty_run_reports_nan() {
         let dates = DateFormat::new("'D'").unwrap();
         let report = Report::started(0, 1_000, false, &dates);
         assert_eq!(report.summary(0).unwrap(), "D, D, 0.0000, NaN, 0, NaN, 0, 0, NaN, NaN");

@@ -1,6 +1,6 @@
 //! `kafka-e2e-latency.sh` (`org.apache.kafka.tools.EndToEndLatency`).
 //!
-//! Unlike Kafka's, it commits nothing in the end: its group has a name that nobody asks for again.
+//! Unlike Kafka's tool, it does not commit offsets at the end, because its group ID is never used again.
 
 use std::time::{Duration, Instant};
 
@@ -32,10 +32,10 @@ pub(crate) const TOOL: Tool = Tool {
     run,
 };
 
-/// How long a record may take to come back.
+/// Maximum time to wait for a produced record to be consumed.
 const PATIENCE: Duration = Duration::from_secs(60);
 
-/// The options, as the table shows them.
+/// The options, in the order of the help table.
 pub const OPTIONS: &[Opt] = &[
     Opt::required(
         "bootstrap-server",
@@ -58,7 +58,7 @@ pub const OPTIONS: &[Opt] = &[
 
 const REQUIRED: [&str; 5] = ["bootstrap-server", "topic", "num-records", "producer-acks", "record-size"];
 
-/// An error behind the parser: its message alone.
+/// Converts an error that occurs after parsing. Only its message is printed.
 fn told(error: impl ToString) -> Stop {
     Stop::Failure(error.to_string())
 }
@@ -75,7 +75,7 @@ pub fn run(args: &[String], streams: &mut Streams<'_>) -> Result<(), Stop> {
     block_on(plan.run(streams))
 }
 
-/// Puts names before the words of the old form, which had none.
+/// Converts the deprecated positional arguments to named options.
 fn named(args: &[String], streams: &mut Streams<'_>) -> Result<Vec<String>, Stop> {
     let is_named = |arg: &String| arg.strip_prefix("--").is_some_and(|name| REQUIRED.contains(&name));
     if args.is_empty() || args.iter().any(is_named) {
@@ -105,7 +105,7 @@ struct Plan {
     key: usize,
     headers: usize,
     header_key: usize,
-    /// `None` for headers without a value.
+    /// Size of a header value, or `None` for null values.
     header_value: Option<usize>,
 }
 
@@ -160,7 +160,7 @@ impl Plan {
 
     async fn run(self, streams: &mut Streams<'_>) -> Result<(), Stop> {
         let failed = |error: ClientError| told(Failure::of_error(&OpsError::Client(error), "listTopics").message);
-        // Connections of their own: an answer to a fetch must not stand in line behind one to a produce request.
+        // Use separate connections, so that a fetch response does not queue behind a produce response.
         let (reading, writing) = (Cluster::new(self.client.clone()), Cluster::new(self.client.clone()));
         let known = reading.metadata(Topics::All).await.map_err(failed)?;
         if !known.topics.contains_key(&self.topic) {
@@ -210,9 +210,9 @@ impl Plan {
         Ok(())
     }
 
-    /// A reader of the whole topic from its end.
+    /// Creates a consumer for all partitions of the topic, starting at the latest offsets.
     async fn consumer(&self, cluster: Cluster) -> logbus_client::Result<Consumer> {
-        // The broker that is asked may hear of a new topic later than the one that created it.
+        // A new topic can take time to appear in this broker's metadata.
         let since = Instant::now();
         let topic = loop {
             match cluster.topic(&self.topic, true).await {
@@ -246,7 +246,7 @@ async fn create_topic(cluster: &Cluster, topic: &str, streams: &mut Streams<'_>)
     Err(told(format!("java.util.concurrent.ExecutionException: {failure}")))
 }
 
-/// A record as it was sent.
+/// A produced record.
 #[derive(Debug, Default)]
 struct Sent {
     key: Vec<u8>,
@@ -256,7 +256,7 @@ struct Sent {
 
 impl Sent {
     fn random(plan: &Plan, random: &mut Random) -> Sent {
-        // One letter for all bytes, as Kafka's tool has it.
+        // Like Kafka's tool, repeat one letter for all bytes.
         let mut bytes = |length: usize| vec![b'A' + random.below(26) as u8; length];
         Sent {
             key: bytes(plan.key),
@@ -265,7 +265,7 @@ impl Sent {
         }
     }
 
-    /// Whether a record that was read is this one; if not, what differs.
+    /// Checks that a consumed record equals this one, and describes the difference if it does not.
     fn compare(&self, read: &Record<'_>) -> Result<(), String> {
         let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
         let value = read.value.unwrap_or_default();
@@ -309,7 +309,7 @@ impl Sent {
     }
 }
 
-/// As `Arrays.toString` has it: signed bytes.
+/// Formats like `Arrays.toString`, with signed bytes.
 fn array(bytes: Option<&[u8]>) -> String {
     match bytes {
         None => "null".to_owned(),
@@ -317,7 +317,7 @@ fn array(bytes: Option<&[u8]>) -> String {
     }
 }
 
-/// Exactly the record that was sent must have come, first.
+/// Checks that the poll returned exactly the record that was produced.
 fn judge(found: Vec<Result<(), String>>) -> Result<(), String> {
     let count = found.len();
     match found.into_iter().next() {
@@ -328,7 +328,7 @@ fn judge(found: Vec<Result<(), String>>) -> Result<(), String> {
     }
 }
 
-/// How long each record took.
+/// The latency of each record.
 #[derive(Debug, Default)]
 struct Times {
     total: Duration,
@@ -345,7 +345,7 @@ impl Times {
         self.millis.sort_unstable();
     }
 
-    /// Of sorted times.
+    /// Returns the latency at a quantile. The latencies must be sorted.
     fn at(&self, share: f64) -> u128 {
         self.millis.get((self.millis.len() as f64 * share) as usize).copied().unwrap_or(0)
     }
@@ -381,7 +381,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_command_line_is_judged_in_kafkas_words() {
+    fn usage_errors_match_kafka() {
         let whole = "--bootstrap-server a:1 --topic t --num-records 1 --producer-acks 1 --record-size 1";
         for (line, expected) in [
             ("", "This tool measures end-to-end latency in Kafka by sending messages and timing their reception."),
@@ -413,7 +413,7 @@ mod tests {
     }
 
     #[test]
-    fn the_old_form_has_no_names() {
+    fn accepts_deprecated_positional_arguments() {
         let (code, out, err) = TOOL.said("a:1 t 1 2 1");
         assert!(out.starts_with("WARNING: Positional argument usage is deprecated"), "{out}");
         assert!(code == 1 && err.starts_with("Invalid value for --producer-acks."), "{err}");
@@ -421,7 +421,7 @@ mod tests {
     }
 
     #[test]
-    fn times_are_summed_up_as_kafka_sums_them_up() {
+    fn latency_summary_matches_kafka() {
         let mut times = Times::default();
         for millis in [3, 1, 2, 10] {
             times.add(Duration::from_micros(millis * 1_000 + 500));
@@ -431,7 +431,7 @@ mod tests {
     }
 
     #[test]
-    fn nothing_but_the_record_may_come() {
+    fn poll_must_return_exactly_the_produced_record() {
         assert!(judge(Vec::new()).unwrap_err().starts_with("poll() timed out"));
         assert_eq!(
             judge(vec![Ok(()), Ok(())]).unwrap_err(),

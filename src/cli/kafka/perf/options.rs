@@ -1,4 +1,4 @@
-//! Options that the tools which measure consumers have, in the same words.
+//! Options shared by the consumer performance tools.
 
 use crate::grammar::jopt::{Opt, Type};
 

@@ -154,7 +154,7 @@ pub fn run(args: &[String], streams: &mut Streams<'_>) -> Result<(), Stop> {
             streams.out.write_all(PARSER.help().as_bytes())?;
             return Ok(());
         }
-        // Kafka's tool takes its own help for an error.
+        // Kafka's tool exits with 1 after printing its help.
         Err(Refused::Help) => {
             streams.out.write_all(PARSER.help().as_bytes())?;
             return Err(Stop::Exit(1));
@@ -181,12 +181,12 @@ pub fn run(args: &[String], streams: &mut Streams<'_>) -> Result<(), Stop> {
     block_on(Run::new(plan, patience, Producer::new(Cluster::new(client), config)).go(streams))
 }
 
-/// Whether Java's producer would ask for its id again until its time is up.
+/// Returns whether the Java producer would retry InitProducerId until it times out.
 fn is_still_awaited(error: &ClientError) -> bool {
     error.is_unreachable() || is_awaited(error) || error.code() == Some(ErrorCode::ConcurrentTransactions)
 }
 
-/// A record under way.
+/// A record in flight.
 struct Sent {
     at: i64,
     bytes: usize,
@@ -200,7 +200,7 @@ struct Run {
     producer: Producer,
     stats: Stats,
     steady: Option<Stats>,
-    /// By partition, in the order of sending, which is that of the answers.
+    /// In-flight records by partition, in send order, which is also the order of the responses.
     under_way: HashMap<i32, VecDeque<Sent>>,
     failed: bool,
 }
@@ -233,7 +233,7 @@ impl Run {
                 Err(ClientError::Refused { code, message, .. }) => {
                     let id = self.plan.properties.get("transactional.id").unwrap_or_default();
                     let text = match message {
-                        // Only the search for the coordinator has a text of the broker's.
+                        // Only FindCoordinator errors carry a message from the broker.
                         Some(message) => format!(
                             "Could not find a coordinator with type TRANSACTION with key {id} due to unexpected error: {message}"
                         ),
@@ -248,7 +248,7 @@ impl Run {
             }
         }
         self.send_all(streams).await?;
-        // The last answers come one by one: each is counted when it comes, not when all are there.
+        // Count each remaining response as it arrives, rather than after all of them have.
         while !self.failed {
             let more = self.producer.drain().await;
             self.count(streams)?;
@@ -301,7 +301,7 @@ impl Run {
                     let sent = Sent { at, bytes, steady: self.steady.is_some() };
                     self.under_way.entry(partition).or_default().push_back(sent);
                 }
-                // One record too large says nothing about the next.
+                // An oversized record does not affect the following ones.
                 Err(error) if error.code() == Some(ErrorCode::MessageTooLarge) && self.producer.failure().is_none() => {
                     writeln!(streams.err, "{}", Failure::of_error(&OpsError::Client(error), "produce"))?;
                 }
@@ -330,7 +330,7 @@ impl Run {
         Ok(())
     }
 
-    /// Commits what is open; the answers that it waits for are counted one by one.
+    /// Commits the open transaction, counting each outstanding response as it arrives.
     async fn commit(&mut self, streams: &mut Streams<'_>) -> Result<(), Stop> {
         loop {
             let more = self.producer.drain().await;
@@ -347,7 +347,7 @@ impl Run {
         }
     }
 
-    /// Waits, and takes what answers come meanwhile.
+    /// Waits for `pause`, and counts the responses that arrive in the meantime.
     async fn wait(&mut self, pause: Duration, streams: &mut Streams<'_>) -> Result<(), Stop> {
         let mut over = std::pin::pin!(tokio::time::sleep(pause));
         loop {
@@ -362,7 +362,7 @@ impl Run {
         }
     }
 
-    /// Kafka's tool prints the same trace for each of the records that follow; here the first ends the run.
+    /// Prints the error and ends the run. Kafka's tool instead prints the same stack trace for every following record.
     fn fail(&mut self, error: &ClientError, streams: &mut Streams<'_>) -> Result<(), Stop> {
         self.failed = true;
         streams.out.flush()?;
@@ -370,7 +370,7 @@ impl Run {
         Ok(())
     }
 
-    /// Counts what was acknowledged since the last call.
+    /// Counts the records acknowledged since the last call.
     fn count(&mut self, streams: &mut Streams<'_>) -> Result<(), Stop> {
         let deliveries = self.producer.take_deliveries();
         if deliveries.is_empty() {
@@ -397,8 +397,8 @@ impl Run {
     }
 }
 
-/// Holds a sequence of records to a rate (`org.apache.kafka.server.util.ThroughputThrottler`): short pauses are saved up
-/// until they are long enough to sleep.
+/// Limits the record rate (`org.apache.kafka.server.util.ThroughputThrottler`). Short pauses accumulate until they are
+/// long enough to sleep.
 pub(crate) struct Throttle {
     target: f64,
     start: i64,
@@ -414,9 +414,10 @@ impl Throttle {
         Throttle { target, start: millis(), step: step.unwrap_or(Duration::MAX), owed: Duration::ZERO }
     }
 
-    /// How long to wait behind record `n`, sent at `now`; a rate of 0 waits forever.
+    /// Returns how long to pause after record `n`, which was sent at `now`. A rate of 0 pauses forever.
     pub(crate) fn pause(&mut self, n: i64, now: i64) -> Option<Duration> {
-        // A whole run may fit into the first millisecond, which Kafka's tools let pass.
+        // Count at least 1 ms, because a whole run can fit in the first millisecond, which Kafka's tools do not
+        // throttle.
         let seconds = (now - self.start).max(1) as f32 / 1000.0;
         if self.target < 0.0 || n as f64 / f64::from(seconds) <= self.target {
             return None;
@@ -432,7 +433,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_help_is_kafkas() {
+    fn help_matches_kafka() {
         assert_eq!(PARSER.help(), include_str!("../../../../tests/golden/kafka-producer-perf-test.help"));
     }
 
@@ -445,13 +446,13 @@ mod tests {
     }
 
     #[test]
-    fn no_words_print_the_help_and_so_does_asking_for_it_which_fails() {
+    fn prints_help_without_arguments_and_exits_with_1_on_help_flag() {
         assert_eq!(said(&[]), (0, PARSER.help(), String::new()));
         assert_eq!(said(&["--help"]), (1, PARSER.help(), String::new()));
     }
 
     #[test]
-    fn a_rate_is_held_by_pauses_that_are_long_enough_to_sleep() {
+    fn throttle_accumulates_short_pauses() {
         let mut throttle = Throttle::new(1_000.0);
         assert_eq!(throttle.pause(500, throttle.start + 1_000), None, "below the rate");
         assert_eq!(throttle.pause(1_001, throttle.start + 1_000), None, "1 ms is too short");
@@ -459,7 +460,7 @@ mod tests {
         assert_eq!(
             Throttle { start: 7, ..Throttle::new(2.0) }.pause(1, 7),
             Some(Duration::from_millis(500)),
-            "at once"
+            "throttles in the first millisecond"
         );
         assert_eq!(Throttle::new(-1.0).pause(1_000_000, i64::MAX), None);
         assert!(Throttle { start: 0, ..Throttle::new(0.0) }.pause(1, 1_000) > Some(Duration::from_secs(3_600)));

@@ -1,4 +1,4 @@
-//! What the command line of `kafka-producer-perf-test` asks for, once it has been judged.
+//! The validated command line of `kafka-producer-perf-test`.
 
 use std::path::Path;
 
@@ -11,38 +11,37 @@ use logbus_client::{Properties, read_text};
 use logbus_java_regex::JavaRegex;
 use logbus_model::Uuid;
 
-/// How long a transaction lasts where nothing else is said, in milliseconds.
+/// Default transaction duration, in milliseconds.
 const TRANSACTION_MS: i64 = 3_000;
 
-/// A run to be.
+/// The parameters of a run.
 #[derive(Debug)]
 pub struct Plan {
-    /// The topic.
     pub topic: String,
-    /// Records in all.
+    /// Total number of records.
     pub records: i64,
-    /// Records that are counted as warm-up.
+    /// Number of warm-up records.
     pub warmup: i64,
-    /// Records a second; negative for as fast as it goes.
+    /// Target records per second. A negative value disables throttling.
     pub throughput: f64,
-    /// Milliseconds between two lines.
+    /// The reporting interval, in milliseconds.
     pub interval: i64,
-    /// Settings of the producer.
+    /// The producer config.
     pub properties: Properties,
     /// The values to send.
     pub payload: Payload,
-    /// Their keys.
+    /// The keys to send.
     pub keys: Keys,
-    /// Where both take what is random about them, in turns.
+    /// The generator that values and keys draw from alternately.
     pub random: SplittableRandom,
-    /// How long a transaction lasts, in milliseconds, if records are sent in transactions.
+    /// Transaction duration in milliseconds, or `None` without transactions.
     pub transaction: Option<i64>,
-    /// Whether metrics are asked for.
+    /// Whether `--print-metrics` was given.
     pub print_metrics: bool,
 }
 
 impl Plan {
-    /// Judges values and combinations, in Kafka's order.
+    /// Validates option values and combinations, in the same order as Kafka.
     pub fn check(options: &Namespace) -> Result<(), Refused> {
         let number = |flag: &str| options.number::<i64>(flag);
         let positive = |flag: &str| number(flag).is_none_or(|n| n > 0);
@@ -78,10 +77,10 @@ impl Plan {
         Err(Refused::Error(wrong.to_owned(), None))
     }
 
-    /// Reads the files that are named, and says what Kafka's tool says while it does so.
+    /// Builds the plan and reads its files, printing the same messages as Kafka's tool.
     ///
     /// # Errors
-    /// A file or setting that is none.
+    /// Fails if a file or a config is invalid.
     pub fn read(options: &Namespace, streams: &mut Streams<'_>) -> Result<Plan, Stop> {
         let payload = match (options.value("--payload-file"), options.number::<usize>("--record-size")) {
             (Some(file), _) => Payload::read(file, options.value("--payload-delimiter").unwrap_or("\\n"), streams)?,
@@ -133,7 +132,7 @@ fn properties(options: &Namespace, pairs: &str, file: &str) -> Result<Properties
         None => Properties::default(),
     };
     for pair in options.words(pairs).unwrap_or_default() {
-        // As Java's `split` counts: blanks at the end are no piece.
+        // Like Java's `split`, drop trailing empty parts.
         match pair.trim_end_matches('=').split('=').collect::<Vec<_>>()[..] {
             [key, value] => properties.set(key, value),
             _ => {
@@ -151,14 +150,14 @@ fn properties(options: &Namespace, pairs: &str, file: &str) -> Result<Properties
     Ok(properties)
 }
 
-/// The keys to send, as numbers below a bound.
+/// The keys to send, which are integers below a bound.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Keys {
-    /// None at all.
+    /// Null keys.
     Null,
-    /// One after the other.
+    /// Round-robin keys.
     Range(u32),
-    /// Picked at random.
+    /// Random keys.
     Random(u32),
 }
 
@@ -171,7 +170,7 @@ impl Keys {
         }
     }
 
-    /// The key of record `n`.
+    /// Returns the key of record `n`.
     pub fn next(self, n: i64, random: &mut SplittableRandom) -> Option<String> {
         match self {
             Keys::Null => None,
@@ -181,14 +180,14 @@ impl Keys {
     }
 }
 
-/// The values to send. The random ones are those that Kafka's tool sends.
+/// The values to send. Random values are identical to those of Kafka's tool.
 #[derive(Debug)]
 pub enum Payload {
-    /// Capital letters.
+    /// Random capital letters.
     Random(Vec<u8>),
-    /// One of a file's, picked at random.
+    /// A random entry of the payload file.
     Lines(Vec<Vec<u8>>),
-    /// The record's number.
+    /// The record's sequence number.
     Monotonic(String),
 }
 
@@ -205,7 +204,7 @@ impl Payload {
             }
             _ => return Err(illegal("File does not exist or empty file provided.")),
         };
-        // Lines end as they do in any file, also in one that was saved on another system.
+        // Accept any line ending, so that files from other platforms work.
         let delimiter = if delimiter == "\\n" { "\r\n|\r|\n" } else { delimiter };
         let delimiter = JavaRegex::new(delimiter)
             .map_err(|error| Stop::uncaught("java.util.regex.PatternSyntaxException", error))?;
@@ -217,7 +216,7 @@ impl Payload {
         Ok(Payload::Lines(lines))
     }
 
-    /// The value of record `n`.
+    /// Returns the value of record `n`.
     pub fn next(&mut self, n: i64, random: &mut SplittableRandom) -> &[u8] {
         match self {
             Payload::Random(bytes) => {
@@ -235,7 +234,7 @@ impl Payload {
     }
 }
 
-/// Text cut as `java.util.Scanner` cuts it: a delimiter in front is passed over, one behind the last token too.
+/// Splits text like `java.util.Scanner`, which skips a leading and a trailing delimiter.
 fn tokens(text: &str, delimiter: &JavaRegex) -> Vec<Vec<u8>> {
     let met = |from: usize| delimiter.find_at(text.as_bytes(), from);
     let mut tokens = Vec::new();
@@ -245,7 +244,7 @@ fn tokens(text: &str, delimiter: &JavaRegex) -> Vec<Vec<u8>> {
             at = found.end;
         }
         let Some(first) = text[at..].chars().next() else { return tokens };
-        // An empty match where a token begins ends nothing.
+        // An empty match at the start of a token does not end it.
         let end = met(at).filter(|found| *found != (at..at)).or_else(|| met(at + first.len_utf8()));
         let end = end.map_or(text.len(), |found| found.start);
         tokens.push(text.as_bytes()[at..end].to_vec());
@@ -263,7 +262,7 @@ mod tests {
     }
 
     #[test]
-    fn payload_files_are_cut_as_a_scanner_cuts_them() {
+    fn splits_payload_files_like_scanner() {
         assert_eq!(cut("a\nbb\nc\n", "\n"), ["a", "bb", "c"]);
         assert_eq!(cut("\na\n\nb", "\n"), ["a", "", "b"]);
         assert_eq!(cut("a,b;c", "[,;]"), ["a", "b", "c"]);
@@ -273,7 +272,7 @@ mod tests {
     }
 
     #[test]
-    fn values_are_those_of_kafkas_tool() {
+    fn values_match_kafka() {
         let (mut payload, mut random) = (Payload::Random(vec![0; 10]), SplittableRandom::new(0));
         assert_eq!(payload.next(0, &mut random), b"YQHHNEBSEP");
         assert_eq!(payload.next(1, &mut random), b"DNSEIFGAMS");
@@ -281,7 +280,7 @@ mod tests {
     }
 
     #[test]
-    fn keys_go_round_or_are_drawn_in_turns_with_the_values() {
+    fn keys_are_round_robin_or_share_the_generator_with_values() {
         let mut random = SplittableRandom::new(0);
         let round: Vec<_> = (0..4).map(|n| Keys::Range(3).next(n, &mut random).unwrap()).collect();
         assert_eq!(round, ["0", "1", "2", "0"]);

@@ -1,23 +1,23 @@
-//! What `kafka-producer-perf-test` counts and prints: a line for each interval, and one in the end.
+//! Statistics of `kafka-producer-perf-test`: one line per interval, and a summary line.
 
 use serde_json::json;
 
 use crate::answer;
 use crate::java::{fixed, millis};
 
-/// Latencies kept for the percentiles, at most.
+/// Target number of latency samples for the percentiles.
 const SAMPLES: i64 = 500_000;
-/// The kind of its documents.
+/// The document kind of its JSON output.
 const KIND: &str = "producer-perf";
 const MIB: f64 = 1024.0 * 1024.0;
 
-/// Counters over a run, and over the interval since the last line.
+/// Counters for the whole run and for the current interval.
 #[derive(Clone, Debug)]
 pub struct Stats {
     start: i64,
     window_start: i64,
     interval: i64,
-    /// Every so many records one latency is kept.
+    /// One latency is sampled per this many records.
     sampling: u64,
     latencies: Vec<i32>,
     total: Counters,
@@ -42,7 +42,7 @@ impl Counters {
         self.max_latency = self.max_latency.max(latency);
     }
 
-    /// Records and MiB a second, over milliseconds; what took less than one counts as one.
+    /// Returns records and MiB per second over `elapsed` milliseconds, which is rounded up to at least 1.
     fn rates(&self, elapsed: i64) -> (f64, f64) {
         let elapsed = elapsed.max(1) as f64;
         (1000.0 * self.records as f64 / elapsed, 1000.0 * self.bytes as f64 / elapsed / MIB)
@@ -54,7 +54,7 @@ impl Counters {
 }
 
 impl Stats {
-    /// Nothing counted yet. `steady` marks the lines of what comes after a warm-up.
+    /// Creates empty statistics. `steady` marks the output as the steady state after warm-up.
     pub fn new(records: i64, interval: i64, steady: bool) -> Stats {
         let now = millis();
         let sampling = (records / records.clamp(1, SAMPLES)).max(1).unsigned_abs();
@@ -71,7 +71,7 @@ impl Stats {
         }
     }
 
-    /// Counts a record that was acknowledged at `now`; gives the lines to print when an interval is over.
+    /// Counts a record that was acknowledged at `now`. Returns the lines to print if an interval has ended.
     pub fn record(&mut self, latency: i32, bytes: usize, now: i64) -> Option<String> {
         if self.total.records.is_multiple_of(self.sampling) {
             self.latencies.push(latency);
@@ -93,7 +93,7 @@ impl Stats {
         Some(lines)
     }
 
-    /// No lines for intervals any more.
+    /// Stops printing interval lines.
     pub fn be_silent(&mut self) {
         self.silent = true;
     }
@@ -123,7 +123,7 @@ impl Stats {
         )
     }
 
-    /// The line for the whole run so far.
+    /// Returns the summary line of the run so far.
     pub fn summary(&mut self) -> String {
         self.summary_after(millis() - self.start)
     }
@@ -170,7 +170,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_interval_and_a_run_are_printed_as_kafka_prints_them() {
+    fn interval_and_summary_lines_match_kafka() {
         let mut stats = Stats::new(4, 1_000, false);
         for latency in [1, 2, 10] {
             assert_eq!(stats.record(latency, 1 << 20, stats.start), None);
@@ -186,7 +186,7 @@ mod tests {
     }
 
     #[test]
-    fn a_line_is_due_when_the_interval_is_over_and_counts_anew() {
+    fn prints_a_line_and_resets_the_window_after_each_interval() {
         let mut stats = Stats::new(10, 1_000, false);
         assert_eq!(stats.record(5, 100, stats.start + 999), None);
         let line = stats.record(7, 100, stats.start + 1_000).unwrap();
@@ -195,7 +195,7 @@ mod tests {
     }
 
     #[test]
-    fn the_steady_state_announces_itself_and_the_whole_falls_silent() {
+    fn steady_state_is_announced_and_replaces_overall_interval_lines() {
         let (mut all, mut steady) = (Stats::new(10, 10, false), Stats::new(5, 10, true));
         all.be_silent();
         assert_eq!(all.record(1, 1, all.start + 10).unwrap(), "");
@@ -219,7 +219,7 @@ mod tests {
     }
 
     #[test]
-    fn of_many_records_a_share_is_kept_for_the_percentiles() {
+    fn samples_latencies_in_large_runs() {
         let mut stats = Stats::new(1_000_000, 1_000, false);
         for latency in 0..10 {
             stats.record(latency, 1, stats.start);

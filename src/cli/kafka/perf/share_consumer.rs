@@ -1,6 +1,7 @@
 //! `kafka-share-consumer-perf-test.sh` (`org.apache.kafka.tools.ShareConsumerPerformance`).
 //!
-//! A run that takes longer than `--timeout` in all is carried to its end; Kafka's interrupts its own threads then.
+//! A run that takes longer than `--timeout` in total still completes. Kafka's tool interrupts its threads at that
+//! point.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, Ordering};
@@ -38,7 +39,7 @@ pub(crate) const TOOL: Tool = Tool {
     run,
 };
 
-/// The options, as the table shows them.
+/// The options, in the order of the help table.
 pub const OPTIONS: &[Opt] = &[
     options::BOOTSTRAP_SERVER,
     reading::COMMAND_CONFIG,
@@ -62,11 +63,11 @@ pub const OPTIONS: &[Opt] = &[
     VERSION,
 ];
 
-/// The kind of its documents.
+/// The document kind of its JSON output.
 const KIND: &str = "share-consumer-perf";
 const MIB: f64 = 1024.0 * 1024.0;
 
-/// An error behind the parser: its message alone.
+/// Converts an error that occurs after parsing. Only its message is printed.
 fn told(error: impl ToString) -> Stop {
     Stop::Failure(error.to_string())
 }
@@ -109,10 +110,10 @@ struct Plan {
     by_consumer: bool,
 }
 
-/// Lines between the first and the last.
+/// The options for interval reports.
 #[derive(Clone)]
 struct Reporting {
-    /// What is wrong with it comes out with the first record.
+    /// The reporting interval. An error is not reported until the first record arrives.
     interval: Result<i64, String>,
     detailed: bool,
     dates: DateFormat,
@@ -222,13 +223,13 @@ impl Plan {
         let bytes = done.iter().map(|reader| reader.bytes).sum();
         writeln!(streams.out, "{}", self.row(None, bytes, records, start, end))?;
         for reader in done {
-            // Whether the group hears of it does not change what was measured.
+            // A failure to close does not affect the measurements.
             let _ = reader.consumer.close().await;
         }
         Ok(())
     }
 
-    /// The whole run, of one of the consumers or of all.
+    /// Returns the summary row of one consumer, or of all of them.
     fn row(&self, consumer: Option<usize>, bytes: u64, records: i64, start: i64, end: i64) -> String {
         let dates = &self.reporting.dates;
         let seconds = (end - start) as f64 / 1000.0;
@@ -261,7 +262,7 @@ fn failure(error: logbus_client::ClientError) -> Failure {
     Failure::of_error(&OpsError::Client(error), "share consumer")
 }
 
-/// A line of a reader.
+/// A line of output from a reader task.
 enum Said {
     Out(String),
     Err(String),
@@ -280,13 +281,13 @@ impl Said {
     }
 }
 
-/// One share consumer, and what it read.
+/// One share consumer and its counters.
 struct Reader {
     number: usize,
     client_id: String,
     wait: Duration,
     consumer: ShareConsumer,
-    /// What all of them read.
+    /// Number of records consumed by all readers.
     total: Arc<AtomicI64>,
     say: mpsc::UnboundedSender<Said>,
     records: i64,
@@ -347,7 +348,7 @@ impl Reader {
     }
 }
 
-/// Where the last line left off.
+/// The counters at the last report.
 struct Reported {
     at: i64,
     records: i64,
@@ -407,7 +408,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_command_line_is_judged_in_kafkas_words() {
+    fn usage_errors_match_kafka() {
         for (line, expected) in [
             ("", "This tool is used to verify the share consumer performance."),
             ("--bootstrap-server a:1", "Missing required argument \"[topic]\""),
@@ -428,7 +429,7 @@ mod tests {
     }
 
     #[test]
-    fn a_row_has_sizes_and_rates() {
+    fn row_has_sizes_and_rates() {
         let dates = DateFormat::new("'D'").unwrap();
         let reported = Reported { at: 1_000, records: 10, bytes: 1 << 20 };
         assert_eq!(reported.row(1, 3 << 20, 30, 3_000, &dates), "D, D, 3.0000, 1.0000, 10.0000, 30, 2000");

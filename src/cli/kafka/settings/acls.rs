@@ -1,6 +1,6 @@
 //! `kafka-acls.sh` (`org.apache.kafka.tools.AclCommand`).
 //!
-//! Java's sets have no order of their own; here everything comes sorted.
+//! Kafka's tool prints unordered sets. This tool sorts its output.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::Write;
@@ -29,7 +29,7 @@ pub(crate) const TOOL: Tool = Tool {
     run,
 };
 
-/// The options, as the table shows them.
+/// The options, in the order of the help table.
 pub const OPTIONS: &[Opt] = &[
     Opt::flag("add", "Add entries."),
     Opt::required(
@@ -135,7 +135,7 @@ pub fn run(args: &[String], streams: &mut Streams<'_>) -> Result<(), Stop> {
     }
 }
 
-/// The rules between options.
+/// Validates option combinations.
 fn check(options: &Options) -> Result<(), Stop> {
     let has = |name| options.has(name);
     let refuse = |wrong: bool, message: &str| if wrong { Err(Stop::Usage(message.to_owned())) } else { Ok(()) };
@@ -155,14 +155,14 @@ fn check(options: &Options) -> Result<(), Stop> {
     refuse(has("consumer") && (!has("topic") || !has("group") || beside), CONSUMER)
 }
 
-/// How an action ends when it does not end well.
+/// The reason why an action failed.
 enum AclsError {
     Stop(Stop),
     Failed {
         failure: Failure,
         wrapped: bool,
     },
-    /// An exception of the tool's own, and the one behind it.
+    /// An exception of the tool itself, and its cause.
     Caused {
         failure: Failure,
         cause: Failure,
@@ -238,7 +238,7 @@ async fn act(options: &Options, streams: &mut Streams<'_>) -> Result<(), AclsErr
     }
 }
 
-/// What entries are to stand, or not to stand, about each resource.
+/// ACL entries by resource pattern.
 type Wanted = BTreeMap<Pattern, BTreeSet<Entry>>;
 
 async fn add(cluster: &Cluster, side: Side, options: &Options, out: &mut dyn Write) -> Result<(), AclsError> {
@@ -338,7 +338,7 @@ async fn list(cluster: &Cluster, side: Side, options: &Options, out: &mut dyn Wr
     Ok(principals.iter().try_for_each(|principal| blocks(Some(principal)))?)
 }
 
-/// As `ResourcePattern` and its filter print themselves.
+/// Formats like `toString` of `ResourcePattern` and its filter.
 fn shown(pattern: &Pattern) -> String {
     let Pattern { kind, name, pattern } = pattern;
     format!("ResourcePattern(resourceType={kind}, name={name}, patternType={pattern})")
@@ -349,7 +349,7 @@ fn entry(entry: &Entry) -> String {
     format!("(principal={principal}, host={host}, operation={operation}, permissionType={permission})")
 }
 
-/// The entries, one a line, each line ended.
+/// Formats the entries, one per line.
 fn entries_text<'a>(entries: impl IntoIterator<Item = &'a Entry>) -> String {
     entries.into_iter().map(|one| format!("\t{}\n", entry(one))).collect()
 }
@@ -367,7 +367,7 @@ fn pattern_type(options: &Options) -> Result<PatternType, AclsError> {
     })
 }
 
-/// The resources that the options name.
+/// Returns the resource patterns that the options select.
 fn patterns(options: &Options, pattern: PatternType) -> Result<BTreeSet<Pattern>, AclsError> {
     let mut found = BTreeSet::new();
     for (option, kind) in [

@@ -1,4 +1,5 @@
-//! `kafka-client-metrics.sh` (`org.apache.kafka.tools.ClientMetricsCommand`): what clients push of their own metrics (KIP-714).
+//! `kafka-client-metrics.sh` (`org.apache.kafka.tools.ClientMetricsCommand`): manages client metrics subscriptions
+//! (KIP-714).
 
 use std::io::Write;
 
@@ -26,7 +27,7 @@ pub(crate) const TOOL: Tool = Tool {
     run,
 };
 
-/// The options, as the table shows them.
+/// The options, in the order of the help table.
 pub const OPTIONS: &[Opt] = &[
     Opt::flag("alter", "Create a subscription, or change one."),
     options::BOOTSTRAP_SERVER,
@@ -66,7 +67,7 @@ pub fn run(args: &[String], streams: &mut Streams<'_>) -> Result<(), Stop> {
     check(&options)?;
     let failed = match connect(&options) {
         Err(failure) if failure.exception.starts_with("java.") => return Err(Stop::Failure(failure.message)),
-        // The client is made where the tool catches what goes wrong with its requests.
+        // Kafka's tool creates the client inside the handler that catches request errors.
         Err(failure) => failure,
         Ok(cluster) => match block_on(async { Ok(act(&cluster, &options, streams.out).await) })? {
             Ok(()) => return Ok(()),
@@ -84,7 +85,7 @@ fn said(error: OptionError) -> Stop {
     Stop::Failure(error.to_string())
 }
 
-/// The rules between options.
+/// Validates option combinations.
 fn check(options: &Options) -> Result<(), Stop> {
     let refused = |text: &str| Err(Stop::Failure(text.to_owned()));
     let actions = ["alter", "delete", "describe", "list"];
@@ -115,11 +116,11 @@ fn check(options: &Options) -> Result<(), Stop> {
     Ok(())
 }
 
-/// Why an action did not come about.
+/// The reason why an action failed.
 enum ClientMetricsError {
-    /// The command line, or the streams.
+    /// A usage or I/O error.
     Stop(Stop),
-    /// The cluster, at this call.
+    /// A cluster error, and Java's name for the call.
     Ops(OpsError, &'static str),
 }
 
@@ -187,7 +188,7 @@ async fn list(cluster: &Cluster) -> Result<Vec<String>, ClientMetricsError> {
     listed.map_err(|error| ClientMetricsError::Ops(error, "listConfigResources"))
 }
 
-/// The settings of one subscription, in the broker's order.
+/// Returns the configs of a subscription, in the broker's order.
 async fn entries(cluster: &Cluster, name: &str) -> OpsResult<Vec<ConfigEntry>> {
     let described = configs::describe(cluster, &[Resource::client_metrics(name)], false).await?;
     match described.into_iter().next() {
@@ -201,7 +202,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_rules_between_options_are_kafkas() {
+    fn option_validation_matches_kafka() {
         let refusal = |line: &str| {
             let words: Vec<String> = line.split_whitespace().map(str::to_owned).collect();
             match check(&parse(OPTIONS, &words).unwrap()) {

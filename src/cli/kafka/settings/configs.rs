@@ -1,6 +1,6 @@
-//! `kafka-configs.sh` (`kafka.admin.ConfigCommand`): the options, the rules between them, and what is to be changed.
+//! `kafka-configs.sh` (`kafka.admin.ConfigCommand`): options, their validation, and parsing of the changes.
 //!
-//! What each action asks and prints is in `configs_run`.
+//! The requests and output of each action are in `configs_run`.
 
 use std::net::ToSocketAddrs as _;
 
@@ -23,7 +23,7 @@ pub(crate) const TOOL: Tool = Tool {
     run,
 };
 
-/// The options, as the table shows them.
+/// The options, in the order of the help table.
 pub const OPTIONS: &[Opt] = &[
     Opt::required(
         "add-config",
@@ -68,7 +68,7 @@ pub const OPTIONS: &[Opt] = &[
     VERSION,
 ];
 
-/// What may have settings, in the order of the message that lists them.
+/// The entity types, in the order of the error message that lists them.
 const TYPES: &[&str] = &["broker-loggers", "topics", "clients", "users", "brokers", "ips", "client-metrics", "groups"];
 
 /// Options that name both a type and an entity.
@@ -83,7 +83,7 @@ const FLAGS: &[(&str, &str)] = &[
     ("group", "groups"),
 ];
 
-/// Options that name a type's default.
+/// Options that select the default entity of a type.
 const DEFAULT_FLAGS: &[(&str, &str)] = &[
     ("client-defaults", "clients"),
     ("user-defaults", "users"),
@@ -91,25 +91,25 @@ const DEFAULT_FLAGS: &[(&str, &str)] = &[
     ("ip-defaults", "ips"),
 ];
 
-/// A command line that is in order.
+/// The validated command line.
 #[derive(Debug)]
 pub(crate) struct Plan {
-    /// Types, one or users and clients.
+    /// The entity types: a single type, or users and clients together.
     pub types: Vec<String>,
-    /// Their names, the empty one for a default; maybe fewer than types when describing.
+    /// The entity names, where an empty name means the default. `--describe` may have fewer names than types.
     pub names: Vec<String>,
     /// Whether `--all` was given.
     pub all: bool,
-    /// What to change; `None` to describe.
+    /// The changes for `--alter`, or `None` for `--describe`.
     pub changes: Option<Changes>,
 }
 
-/// What `--alter` is to do.
+/// The changes that `--alter` applies.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(crate) struct Changes {
-    /// Names and new values, in the order of Java's map.
+    /// Config names and new values, in the order of Java's map.
     pub set: Vec<(String, String)>,
-    /// Names to unset.
+    /// Config names to delete.
     pub unset: Vec<String>,
 }
 
@@ -125,7 +125,7 @@ pub fn run(args: &[String], streams: &mut Streams<'_>) -> Result<(), Stop> {
     configs_run::run(&options, &failed, streams)
 }
 
-/// A bad argument: its message alone.
+/// Converts an option error. Only its message is printed.
 pub(crate) fn said(error: OptionError) -> Stop {
     Stop::Failure(error.to_string())
 }
@@ -134,14 +134,14 @@ pub(crate) fn refused<T>(text: impl Into<String>) -> Result<T, Stop> {
     Err(Stop::Failure(text.into()))
 }
 
-/// The types that the command line names, in Java's order.
+/// Returns the entity types on the command line, in Java's order.
 fn types_of(options: &Options) -> Vec<String> {
     let named = options.values("entity-type").into_iter();
     let by_flag = FLAGS.iter().chain(DEFAULT_FLAGS).filter(|(flag, _)| options.has(flag)).map(|(_, kind)| *kind);
     named.chain(by_flag).map(str::to_owned).collect()
 }
 
-/// The names, each in the place of its type.
+/// Returns the entity names, in the same order as their types.
 fn names_of(options: &Options) -> Result<Vec<String>, Stop> {
     let mut given = options.values("entity-name").into_iter();
     let mut names: Vec<String> = Vec::new();
@@ -159,7 +159,7 @@ fn names_of(options: &Options) -> Result<Vec<String>, Stop> {
     Ok(names)
 }
 
-/// The rules between options, in the order in which the tool applies them.
+/// Validates option combinations, in the same order as Kafka's tool.
 fn check(options: &Options) -> Result<(), Stop> {
     if options.has("alter") == options.has("describe") {
         return Err(Stop::Usage("Command must include exactly one action: --describe, --alter".to_owned()));
@@ -252,7 +252,7 @@ fn is_address(name: &str) -> bool {
     name.is_empty() || (name, 0).to_socket_addrs().is_ok_and(|mut found| found.next().is_some())
 }
 
-/// What is to be done, once the client's own settings are known to be good.
+/// Builds the plan. Called after the client config has been validated.
 pub(crate) fn plan(options: &Options, load: impl FnOnce(&str) -> Result<Properties, Stop>) -> Result<Plan, Stop> {
     let (types, names, all) = (types_of(options), names_of(options)?, options.has("all"));
     if options.has("describe") {
@@ -285,7 +285,7 @@ pub(crate) fn plan(options: &Options, load: impl FnOnce(&str) -> Result<Properti
 /// Splits `k1=v1,k2=[a,b]`: commas and equal signs inside brackets belong to the value.
 fn pairs(text: &str) -> Result<Vec<(String, String)>, String> {
     let mut parts = split(text, ',');
-    // Java's split drops what is empty at the end.
+    // Like Java's `split`, drop trailing empty parts.
     while parts.len() > 1 && parts.last().is_some_and(|part| part.is_empty()) {
         parts.pop();
     }
@@ -299,7 +299,7 @@ fn pairs(text: &str) -> Result<Vec<(String, String)>, String> {
     parts.into_iter().map(pair).collect()
 }
 
-/// Splits at every `mark` after which no bracket closes that was not opened after it.
+/// Splits at each `separator` that is outside brackets, which means that the next bracket after it is not `]`.
 fn split(text: &str, mark: char) -> Vec<&str> {
     let mut parts = Vec::new();
     let mut from = 0;
@@ -331,7 +331,7 @@ mod tests {
     }
 
     #[test]
-    fn the_rules_between_options_are_kafkas() {
+    fn option_validation_matches_kafka() {
         for (line, text) in [
             ("--topic t", "Command must include exactly one action: --describe, --alter"),
             (
@@ -366,7 +366,7 @@ mod tests {
     }
 
     #[test]
-    fn names_stand_in_the_place_of_their_types() {
+    fn entity_names_line_up_with_their_types() {
         let given = options(
             "--describe --bootstrap-server a:1 --entity-type users --entity-name u --entity-type clients --entity-default",
         );

@@ -1,4 +1,4 @@
-//! What `kafka-configs.sh` asks of a cluster, and what it prints. The second half of `configs`.
+//! The requests and output of `kafka-configs.sh`. The options are in `configs`.
 
 use std::collections::BTreeSet;
 use std::io::Write;
@@ -18,10 +18,10 @@ use logbus_ops::configs::{self, Change, ConfigEntry, Resource, ResourceType, Sou
 use logbus_ops::quotas::{self, EntityType, Filter, Part, Quotas};
 use logbus_ops::{OpsError, groups, scram};
 
-/// Turns what was thrown into how the tool ends.
+/// A function that converts an exception's text to the tool's error.
 type Failed<'a> = &'a dyn Fn(String) -> Stop;
 
-/// The cluster, the side from which it is asked, and how its refusals end the tool.
+/// The cluster handle, its endpoint type, and the conversion of request errors.
 struct Tool<'a> {
     cluster: Cluster,
     side: Side,
@@ -49,9 +49,9 @@ pub(crate) fn run(options: &Options, failed: Failed<'_>, streams: &mut Streams<'
     })
 }
 
-/// The kind of resources with their settings.
+/// The document kind for resources and their configs.
 const RESOURCES: &str = "resource-configs";
-/// The kind of clients with their quotas, and users with their credentials.
+/// The document kind for client quotas and user credentials.
 const CLIENTS: &str = "client-configs";
 
 #[derive(serde::Serialize)]
@@ -61,7 +61,7 @@ struct Configured<'a> {
     configs: &'a [ConfigEntry],
 }
 
-/// The singular of a type, as the tool makes it.
+/// Returns the singular of an entity type, as Kafka's tool forms it.
 fn singular(kind: &str) -> &str {
     kind.strip_suffix('s').unwrap_or(kind)
 }
@@ -78,10 +78,10 @@ fn resource(kind: &str, name: &str) -> Resource {
 }
 
 impl Tool<'_> {
-    /// An exception that a future held.
+    /// Converts a request error to the `ExecutionException` that a Java future would throw.
     fn thrown(&self, error: &OpsError, call: &str) -> Stop {
         self.held(match error {
-            // Java waits a minute for a broker of that id to come, and then says so.
+            // Java waits a minute for a broker with that ID to appear, and then times out.
             OpsError::Client(ClientError::Refused { code: ErrorCode::BrokerIdNotRegistered, .. }) => Failure::of(
                 "org.apache.kafka.common.errors.TimeoutException",
                 format!("Timed out waiting for a node assignment. Call: {call}"),
@@ -94,7 +94,7 @@ impl Tool<'_> {
         (self.failed)(format!("java.util.concurrent.ExecutionException: {failure}"))
     }
 
-    /// Controllers answer for settings and nodes alone (KIP-919).
+    /// Fails when connected to controllers, which serve only config and node requests (KIP-919).
     fn brokers_only(&self) -> Result<(), Stop> {
         match self.side {
             Side::Brokers => Ok(()),
@@ -154,7 +154,7 @@ impl Tool<'_> {
         }
     }
 
-    /// Quotas of users and clients, or credentials of users.
+    /// Alters the quotas of users and clients, or the SCRAM credentials of users.
     async fn alter_client(&self, plan: &Plan, changes: &Changes) -> Result<(), Stop> {
         let is_scram = |key: &str| ScramMechanism::from_name(key).is_some();
         let added = |wanted: &dyn Fn(&str) -> bool| {
@@ -301,8 +301,8 @@ impl Tool<'_> {
         Ok(())
     }
 
-    /// Every name of a type; for groups those with settings count too, and are asked for only when `wanted` is not yet
-    /// found.
+    /// Lists the entity names of a type. Groups that only have configs are included, but are requested only if `wanted`
+    /// has not been found yet.
     async fn names(&self, kind: &str, wanted: Option<&String>) -> Result<Vec<String>, Stop> {
         match kind {
             "topics" => {
@@ -341,7 +341,7 @@ impl Tool<'_> {
                         let more: Vec<String> = more.into_iter().filter(|name| !names.contains(name)).collect();
                         names.extend(more);
                     }
-                    // Brokers before 4.1 list client metrics alone.
+                    // Brokers before 4.1 list only client metrics resources.
                     Err(OpsError::Client(ClientError::Unsupported { .. })) => {}
                     Err(error) => return Err(self.thrown(&error, "listConfigResources")),
                 }
@@ -350,7 +350,7 @@ impl Tool<'_> {
         }
     }
 
-    /// The settings of one, sorted; without `all` those set there.
+    /// Returns the sorted configs of an entity. Without `all`, returns only those set on the entity itself.
     async fn entries(&self, kind: &str, name: &str, all: bool) -> Result<Vec<ConfigEntry>, Stop> {
         let own = match (kind, name) {
             ("topics", _) => Some(Source::Topic),
@@ -436,7 +436,7 @@ fn is_quota(key: &str) -> bool {
     matches!(key, "producer_byte_rate" | "consumer_byte_rate" | "request_percentage" | "controller_mutation_rate")
 }
 
-/// The filter for each type; a type without a name means all.
+/// Returns the filter for each entity type. A type without a name matches all entities.
 fn filters(plan: &Plan) -> Result<Vec<(EntityType, Filter)>, Stop> {
     if plan.names.len() > plan.types.len() {
         return refused("More entity names specified than entity types");
@@ -457,7 +457,7 @@ fn filters(plan: &Plan) -> Result<Vec<(EntityType, Filter)>, Stop> {
     Ok(plan.types.iter().enumerate().map(filter).collect())
 }
 
-/// Reads `[iterations=N,]password=P`.
+/// Parses `[iterations=N,]password=P`.
 fn credential(mechanism: ScramMechanism, text: &str) -> Result<(i32, &str), String> {
     let invalid = || format!("Invalid credential property {}={text}", mechanism.name().replace('-', "_"));
     let (iterations, password) = match text.strip_prefix("iterations=") {

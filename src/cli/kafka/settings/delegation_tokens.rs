@@ -26,7 +26,7 @@ pub(crate) const TOOL: Tool = Tool {
     run,
 };
 
-/// The options, as the table shows them.
+/// The options, in the order of the help table.
 pub const OPTIONS: &[Opt] = &[
     Opt::required("bootstrap-server", Type::String, "", "REQUIRED: HOST:PORT of one or more brokers."),
     Opt::required(
@@ -79,7 +79,7 @@ pub fn run(args: &[String], streams: &mut Streams<'_>) -> Result<(), Stop> {
     block_on(act(&cluster, &options, streams.out))
 }
 
-/// The rules between options.
+/// Validates option combinations.
 fn check(options: &Options) -> Result<(), Stop> {
     require(options, &["bootstrap-server", "command-config"])?;
     for (action, needed) in [
@@ -101,7 +101,7 @@ fn plain(error: OptionError) -> Stop {
     Stop::Failure(error.to_string())
 }
 
-/// The exception of a future, which prints class and message of its cause.
+/// Formats a request error like a future's exception: the class and message of its cause.
 fn failed(error: &OpsError, call: &str) -> Stop {
     Stop::Failure(Failure::of_error(error, call).to_string())
 }
@@ -167,7 +167,7 @@ async fn act(cluster: &Cluster, options: &Options, out: &mut dyn Write) -> Resul
     Ok(write!(out, "Completed {verb} operation. New expiry date : {}", date(expires, &TimeZone::system()))?)
 }
 
-/// `yyyy-MM-dd'T'HH:mm` of a time zone.
+/// Formats a timestamp as `yyyy-MM-dd'T'HH:mm` in `zone`.
 fn date(ms: i64, zone: &TimeZone) -> String {
     match jiff::Timestamp::from_millisecond(ms) {
         Ok(at) => at.to_zoned(zone.clone()).strftime("%Y-%m-%dT%H:%M").to_string(),
@@ -196,7 +196,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_rules_between_options_are_kafkas() {
+    fn option_validation_matches_kafka() {
         let refusal = |line: &str| {
             let options = parse(OPTIONS, &line.split_whitespace().map(str::to_owned).collect::<Vec<_>>()).unwrap();
             match check(&options) {
@@ -215,7 +215,7 @@ mod tests {
     }
 
     #[test]
-    fn every_row_stands_below_an_empty_line() {
+    fn prints_an_empty_line_before_each_row() {
         let token = Token {
             token_id: "id".into(),
             hmac: "aGk=".into(),

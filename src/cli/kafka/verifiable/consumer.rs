@@ -133,18 +133,18 @@ fn construct() -> Stop {
     Stop::uncaught("org.apache.kafka.common.KafkaException", "Failed to construct kafka consumer")
 }
 
-/// What the command line asks for.
+/// The validated command line.
 struct Plan {
     topic: String,
     properties: Properties,
     config: ConsumerConfig,
     auto_commit: bool,
     verbose: bool,
-    /// Negative for all there will ever be.
+    /// Maximum number of records to consume. Negative means no limit.
     limit: i64,
-    /// `max.poll.records`: the most that one event speaks of.
+    /// `max.poll.records`, which limits the records in one event.
     at_once: usize,
-    /// How long leaving may take.
+    /// Maximum time to wait for the consumer to close.
     close_timeout: Duration,
 }
 
@@ -169,7 +169,7 @@ impl Plan {
             ("group.instance.id", options.value("--group-instance-id")),
             ("bootstrap.servers", Some(value("--bootstrap-server"))),
             ("enable.auto.commit", Some(if auto_commit { "true" } else { "false" })),
-            // Read below, where more is known of it than other consumers take.
+            // Set below, because this tool accepts more policies than the other consumers.
             ("auto.offset.reset", Some("none")),
         ] {
             if let Some(text) = text {
@@ -197,7 +197,7 @@ impl Plan {
     }
 }
 
-/// Reads `auto.offset.reset`, which may also go back by a time (KIP-1106).
+/// Parses `auto.offset.reset`, including `by_duration` (KIP-1106).
 fn reset(policy: &str) -> Result<Option<StartAt>, Stop> {
     match policy {
         "earliest" => return Ok(Some(StartAt::Earliest)),
@@ -216,7 +216,7 @@ fn reset(policy: &str) -> Result<Option<StartAt>, Stop> {
     }
 }
 
-/// The assignor of a Java class.
+/// Returns the assignor for a Java class name.
 fn assignor(class: &str) -> Result<Assignor, Stop> {
     match class.strip_prefix("org.apache.kafka.clients.consumer.").unwrap_or_default() {
         "RangeAssignor" => Ok(Assignor::Range),
@@ -234,7 +234,7 @@ struct Run {
     consumed: i64,
 }
 
-/// A record, as events tell of it.
+/// A record, as it appears in events.
 struct Seen {
     key: Option<String>,
     value: Option<String>,
@@ -271,12 +271,12 @@ impl Run {
         if !share.is_empty() {
             partitions_event(streams, "partitions_revoked", &share)?;
         }
-        // It may be that the coordinator is gone: the group will notice without it.
+        // The coordinator may be unreachable. The group then detects on its own that the member has left.
         let _ = tokio::time::timeout(self.plan.close_timeout, self.consumer.close()).await;
         event(streams.out, "shutdown_complete", Object::default())?;
         match stopped {
             Some(code) => Err(Stop::Exit(code)),
-            // Also told when the end came by itself, as the end of a JVM calls for it.
+            // Kafka's tool also prints this after a normal exit, because the JVM runs its shutdown hook.
             None => Ok(event(streams.out, "shutdown_requested", Object::default())?),
         }
     }
@@ -295,8 +295,8 @@ impl Run {
         Ok(())
     }
 
-    /// Tells of records, and commits them, so many at a time as a poll of the Java consumer gives out. The error is one
-    /// that ends the consumer.
+    /// Reports and commits records in chunks the size of a Java consumer's poll. The inner error is fatal for the
+    /// consumer.
     async fn take(
         &mut self,
         fetched: Vec<PartitionRecords>,
@@ -314,7 +314,7 @@ impl Run {
             if let Err(error) = read {
                 return Ok(Some(error));
             }
-            // What is not told of is not read.
+            // Records count as consumed only after they are reported.
             self.consumer.used_until(&records.topic, records.partition, records.start());
         }
         let mut all = all.into_iter();
@@ -338,7 +338,7 @@ impl Run {
         Ok(None)
     }
 
-    /// Tells of some records, and gives the offsets to commit.
+    /// Prints the events for some records, and returns the offsets to commit.
     fn tell_records(&mut self, some: &[(At, Seen)], streams: &mut Streams<'_>) -> Result<Vec<(At, i64)>, Stop> {
         let mut summaries = Vec::new();
         let mut offsets = Vec::new();
@@ -415,7 +415,7 @@ mod tests {
     }
 
     #[test]
-    fn the_defaults_are_those_of_kafkas_tool() {
+    fn defaults_match_kafka() {
         let plan = plan("").unwrap();
         assert_eq!((plan.limit, plan.auto_commit, plan.at_once), (-1, false, 500));
         assert_eq!(plan.config.reset, Some(StartAt::Earliest));
@@ -424,14 +424,14 @@ mod tests {
     }
 
     #[test]
-    fn the_coordinator_shares_out_in_groups_of_the_consumer_protocol() {
+    fn consumer_protocol_uses_the_remote_assignor() {
         let plan = plan("--group-protocol consumer --group-remote-assignor range --assignment-strategy foo").unwrap();
         assert_eq!(plan.config.protocol, GroupProtocol::Consumer);
         assert_eq!(plan.config.remote_assignor.as_deref(), Some("range"));
     }
 
     #[test]
-    fn what_cannot_be_done_is_refused() {
+    fn rejects_unsupported_options() {
         let refused = |line: &str| plan(line).map(drop).unwrap_err();
         let timed = "--group-protocol consumer --session-timeout 9000";
         assert!(refused(timed).contains("session.timeout.ms cannot be set when group.protocol=CONSUMER"));

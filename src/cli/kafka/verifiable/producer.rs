@@ -111,7 +111,7 @@ pub fn run(args: &[String], streams: &mut Streams<'_>) -> Result<(), Stop> {
         ("acks", options.value("--acks").unwrap_or("-1")),
         ("retries", "0"),
     ] {
-        // The file goes before the command line.
+        // The config file takes precedence over the command line.
         if properties.get(key).is_none() {
             properties.set(key, value);
         }
@@ -121,7 +121,7 @@ pub fn run(args: &[String], streams: &mut Streams<'_>) -> Result<(), Stop> {
     let config = ProducerConfig {
         report_deliveries: true,
         goes_on: true,
-        // One batch at a time, so that it is known which record an offset is of.
+        // Send one batch at a time, so that each offset can be matched to its record.
         max_in_flight: 1,
         ..ProducerConfig::from_properties(&properties).map_err(invalid)?
     };
@@ -130,7 +130,7 @@ pub fn run(args: &[String], streams: &mut Streams<'_>) -> Result<(), Stop> {
     block_on(async { Run::new(Plan::read(&options), Producer::new(cluster, config)).go(streams).await })
 }
 
-/// What the command line asks for.
+/// The parsed command line.
 #[derive(Debug)]
 struct Plan {
     topic: String,
@@ -161,14 +161,14 @@ impl Plan {
         }
     }
 
-    /// Counts up to the number given, and from 0 again; without end if that is none to be reached.
+    /// Returns the key of record `n`. Keys wrap around at `--repeating-keys`, or never if it is not positive.
     fn key(&self, n: i64) -> Option<String> {
         let every = i64::from(self.repeating_keys?);
         Some(if every > 0 { n % every } else { n }.to_string())
     }
 }
 
-/// A record under way.
+/// A record in flight.
 struct Sent {
     key: Option<String>,
     value: String,
@@ -177,7 +177,7 @@ struct Sent {
 struct Run {
     plan: Plan,
     producer: Producer,
-    /// By partition, in the order of sending, which is that of the answers.
+    /// In-flight records by partition, in send order, which is also the order of the responses.
     under_way: HashMap<i32, VecDeque<Sent>>,
     sent: i64,
     acked: i64,
@@ -198,7 +198,7 @@ impl Run {
         }
         self.tell(streams)?;
         event(streams.out, "shutdown_complete", Object::default())?;
-        // Java never comes here within the millisecond it began in, and divides by none.
+        // Count at least 1 ms to avoid dividing by zero. The Java tool is never that fast.
         let seconds = (millis() - self.start).max(1) as f64 / 1000.0;
         let rate = serde_json::from_str(&double(self.acked as f64 / seconds)).unwrap_or(Value::Null);
         let data = Object::default()
@@ -210,7 +210,7 @@ impl Run {
         stopped.map_or(Ok(()), |code| Err(Stop::Exit(code)))
     }
 
-    /// Sends until all is sent, or until told to stop: then with the exit code for it.
+    /// Sends all records. Returns an exit code if a signal stops it early.
     async fn send_all(&mut self, told: &mut Told, streams: &mut Streams<'_>) -> Result<Option<u8>, Stop> {
         let topic = self.plan.topic.clone();
         let mut throttle = Throttle::new(self.plan.throughput.into());
@@ -225,9 +225,9 @@ impl Run {
                 timestamp: Some(TimestampMs(create_time.unwrap_or(at))),
                 ..ProducerRecord::default()
             };
-            // The time that passed since the beginning is added at each record, as Kafka's tool does.
+            // Like Kafka's tool, add the time since the start after each record.
             create_time = create_time.map(|time| time + (millis() - self.start));
-            // To look for the topic may take long, and can be given up; a record that is being taken cannot.
+            // The metadata lookup can be slow and is safe to cancel. Sending a record is not safe to cancel.
             let ready = tokio::select! {
                 biased;
                 code = told.stopped() => return Ok(Some(code)),
@@ -253,14 +253,14 @@ impl Run {
         Ok(None)
     }
 
-    /// Waits, and takes what answers come meanwhile.
+    /// Waits for `pause`, and reports the responses that arrive in the meantime.
     async fn wait(&mut self, pause: Duration, streams: &mut Streams<'_>) -> Result<(), Stop> {
         let mut over = std::pin::pin!(tokio::time::sleep(pause));
         loop {
             tokio::select! {
                 () = &mut over => return Ok(()),
                 driven = self.producer.drive() => {
-                    // What failed is among the deliveries; to try at once what cannot go on would take the processor.
+                    // Failures are reported with the deliveries. Back off to avoid a busy loop.
                     if driven.is_err() {
                         tokio::time::sleep(Duration::from_millis(10)).await;
                     }
@@ -270,7 +270,7 @@ impl Run {
         }
     }
 
-    /// Tells what became of records since the last call.
+    /// Reports the deliveries since the last call.
     fn tell(&mut self, streams: &mut Streams<'_>) -> Result<(), Stop> {
         for Delivery { topic, partition, count, result } in self.producer.take_deliveries() {
             let count = usize::try_from(count).unwrap_or(0);
@@ -281,7 +281,7 @@ impl Run {
                     Ok(first) => {
                         self.acked += 1;
                         answer::good();
-                        // Without acknowledgements nobody knows the offsets.
+                        // With acks=0, the offsets are unknown.
                         let offset = if *first < 0 { -1 } else { first + n };
                         let data = Object::default()
                             .with("key", sent.key)
@@ -300,7 +300,7 @@ impl Run {
 
     fn failed(&self, sent: &Sent, error: &ClientError, streams: &mut Streams<'_>) -> Result<(), Stop> {
         let failure = match error.code() {
-            // The Java client keeps asking for so long, and then says this.
+            // The Java client retries for 60 seconds and then fails with this message.
             Some(ErrorCode::UnknownTopicOrPartition) => Failure::of(
                 "org.apache.kafka.common.errors.TimeoutException",
                 format!("Topic {} not present in metadata after 60000 ms.", self.plan.topic),
@@ -337,7 +337,7 @@ mod tests {
     }
 
     #[test]
-    fn acks_are_among_three_and_a_server_is_needed() {
+    fn validates_acks_and_requires_bootstrap_server() {
         let refused = |line: &str| {
             let words: Vec<String> = line.split_whitespace().map(str::to_owned).collect();
             match PARSER.parse(&words) {

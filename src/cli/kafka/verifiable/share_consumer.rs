@@ -1,5 +1,5 @@
-//! `kafka-verifiable-share-consumer.sh` (`org.apache.kafka.tools.VerifiableShareConsumer`): a share consumer that tells
-//! of everything it does in lines of JSON.
+//! `kafka-verifiable-share-consumer.sh` (`org.apache.kafka.tools.VerifiableShareConsumer`): a share consumer that
+//! prints each event as a line of JSON.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -90,17 +90,17 @@ const ARGUMENTS: &[Argument] = &[
 ];
 
 const CLASS: &str = "org.apache.kafka.tools.VerifiableShareConsumer";
-/// How long one poll waits.
+/// The timeout of one poll.
 const POLL: Duration = Duration::from_secs(5);
 
-/// When the group hears what became of records.
+/// The acknowledgement mode, which determines when acknowledgements are sent.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Mode {
     /// With the next poll.
     Auto,
-    /// Before the next poll.
+    /// Before the next poll. The result is reported later.
     Commits,
-    /// Before the next poll, and the answer is told of at once.
+    /// Before the next poll. The result is reported immediately.
     CommitsAndTells,
 }
 
@@ -112,7 +112,7 @@ pub fn run(args: &[String], streams: &mut Streams<'_>) -> Result<(), Stop> {
     }
     let options = match PARSER.parse(args) {
         Ok(options) => options,
-        // Kafka's tool takes its own help for an error.
+        // Kafka's tool exits with 1 after printing its help.
         Err(Refused::Help) => {
             streams.out.write_all(PARSER.help().as_bytes())?;
             return Err(Stop::Exit(1));
@@ -127,7 +127,7 @@ fn refused(message: &str, unknown: Option<&str>) -> Stop {
     Stop::Failure(PARSER.error(message, unknown).trim_end().to_owned())
 }
 
-/// Reads `--ack-pattern`.
+/// Parses `--ack-pattern`.
 fn pattern(text: &str, mode: Mode) -> Result<Vec<Acknowledge>, Stop> {
     let words: Vec<String> =
         text.split(',').filter(|_| !text.is_empty()).map(|word| word.trim().to_uppercase()).collect();
@@ -159,7 +159,7 @@ fn pattern(text: &str, mode: Mode) -> Result<Vec<Acknowledge>, Stop> {
     })
 }
 
-/// What is done to the record at an offset.
+/// Returns the acknowledgement type for the record at `offset`.
 fn verdict(pattern: &[Acknowledge], offset: i64) -> Option<Acknowledge> {
     let turn = usize::try_from(offset).ok()?.checked_rem(pattern.len())?;
     pattern.get(turn).copied()
@@ -170,11 +170,11 @@ struct Plan {
     share: ShareConfig,
     topic: String,
     mode: Mode,
-    /// What becomes of records, by their offsets in turn; empty where all are accepted.
+    /// The cycle of acknowledgement types, indexed by offset. Empty means that all records are accepted.
     pattern: Vec<Acknowledge>,
     strategy: String,
     verbose: bool,
-    /// Negative for all there will ever be.
+    /// Maximum number of records to consume. Negative means no limit.
     limit: i64,
 }
 
@@ -237,13 +237,13 @@ impl Plan {
                 None
             }
         };
-        // It may be that the leaders are gone: what they hold they give to others without it.
+        // The leaders may be unreachable. They then release the acquired records to other consumers on their own.
         let (last, _) = consumer.close().await;
         tell(&last, &self.pattern, &mut acknowledged, streams)?;
         emit(streams, "shutdown_complete", ())?;
         match code {
             Some(code) => Err(Stop::Exit(code)),
-            // Also told when the end came by itself, as the end of a JVM calls for it.
+            // Kafka's tool also prints this after a normal exit, because the JVM runs its shutdown hook.
             None => Ok(emit(streams, "shutdown_requested", ())?),
         }
     }
@@ -303,7 +303,7 @@ impl Plan {
         Ok(())
     }
 
-    /// Sets where the group begins in partitions that it never read.
+    /// Sets the group's offset reset strategy, which applies to partitions that it has never read.
     async fn set_strategy(&self, cluster: &Cluster) -> Result<(), End> {
         if !matches!(self.strategy.as_str(), "earliest" | "latest") {
             let text = format!("Unknown share group auto offset reset strategy: {}", self.strategy);
@@ -320,7 +320,7 @@ async fn set_group(cluster: &Cluster, group: &str, strategy: &str) -> Result<(),
     altered.map_err(|error| End::Failed(Failure::of_error(&error, "incrementalAlterConfigs")))
 }
 
-/// Why it ended early.
+/// The reason why consuming stopped early.
 enum End {
     Failed(Failure),
     Io(io::Error),
@@ -388,7 +388,7 @@ struct Answered<'a> {
     #[serde(skip_serializing_if = "Option::is_none")]
     error: Option<String>,
     success: bool,
-    /// How often each verdict was told, where a pattern gives them.
+    /// The count of each acknowledgement type, if a pattern is set.
     #[serde(rename = "ackTypeCounts", skip_serializing_if = "Option::is_none")]
     verdicts: Option<serde_json::Map<String, serde_json::Value>>,
 }
@@ -398,7 +398,7 @@ fn emit(streams: &mut Streams<'_>, name: &'static str, rest: impl Serialize) -> 
     print(streams.out, &line)
 }
 
-/// Tells what leaders said, a line a partition, and counts what they took.
+/// Prints one event per partition for the acknowledgement results, and adds the successful ones to `total`.
 fn tell(
     answers: &[Acknowledged],
     pattern: &[Acknowledge],

@@ -1,4 +1,4 @@
-//! Indexes and producer snapshots, and what is found wrong in them.
+//! Dumps and verifies index files and producer snapshots.
 
 use std::collections::BTreeMap;
 use std::io::Write;
@@ -37,7 +37,7 @@ pub(super) fn dump_index(
     let mut mismatches = BTreeMap::new();
     let result = (|| {
         for (number, entry) in index.entries.iter().enumerate() {
-            // An unclean stop leaves the zeroes of a preallocated file behind.
+            // After an unclean shutdown, a preallocated file still ends in zeros.
             if entry.offset == base && number > 0 {
                 break;
             }
@@ -172,7 +172,7 @@ pub(super) fn dump_transaction_index(file: &str, name: &str, out: &mut dyn Write
     Ok(())
 }
 
-/// What is wrong, said on stderr when everything is dumped.
+/// The problems found, which are printed to stderr after all files are dumped.
 #[derive(Default)]
 pub(super) struct Findings {
     index_mismatches: Vec<(String, BTreeMap<i64, i64>)>,

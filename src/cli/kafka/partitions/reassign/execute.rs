@@ -1,4 +1,4 @@
-//! `--execute` and `--cancel`: moves between brokers and between directories, with their throttles.
+//! `--execute` and `--cancel`: reassignments between brokers and between log directories, and their throttles.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
@@ -18,7 +18,7 @@ use logbus_ops::reassign::requests::LogDirs;
 use logbus_ops::reassign::throttle::{self, FOLLOWER_RATE, LEADER_RATE, LOG_DIRS_RATE};
 use logbus_ops::reassign::{name, requests};
 
-/// How long the tool sleeps between two tries to move a log directory.
+/// The backoff between attempts to move a replica to another log directory.
 const MOVE_AGAIN: Duration = Duration::from_millis(100);
 
 pub(super) async fn execute(
@@ -97,7 +97,7 @@ pub(super) async fn execute(
     if dirs.is_empty() { Ok(()) } else { move_dirs(cluster, dirs, timeout, streams).await }
 }
 
-/// Asks until every move between directories has begun: a replica that is new on its broker is not there at once.
+/// Retries until every log directory move has started, because a new replica takes time to appear on its broker.
 async fn move_dirs(
     cluster: &Cluster,
     mut pending: LogDirs,
@@ -179,7 +179,7 @@ pub(super) async fn cancel(site: &Site, options: &Options, streams: &mut Streams
         .filter_map(|(replica, on)| Some((replica, on.current?)))
         .collect();
     if back.is_empty() {
-        // Kafka's tool ends this sentence without a line.
+        // Kafka's tool prints no newline after this message.
         write!(streams.out, "None of the specified partition moves are active.")?;
     } else {
         move_dirs(cluster, back, timeout, streams).await?;

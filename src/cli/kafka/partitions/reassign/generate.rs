@@ -1,4 +1,4 @@
-//! `--generate`: a proposal for some topics on some brokers.
+//! `--generate`: proposes an assignment of the given topics to the given brokers.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -49,7 +49,7 @@ pub(super) async fn generate(
     Ok(())
 }
 
-/// Kafka deals out all replicas anew, by chance; here those stay that can.
+/// Computes the proposal. Kafka reassigns all replicas at random, whereas this keeps replicas in place where possible.
 fn propose(layout: &Layout) -> Result<BTreeMap<At, Vec<i32>>, Failure> {
     let mut replicas: BTreeMap<At, Vec<i32>> =
         layout.partitions.iter().map(|(at, placed)| (at.clone(), placed.replicas.clone())).collect();

@@ -1,4 +1,4 @@
-//! `--describe`: topics and their partitions, or only those with a problem.
+//! `--describe`: prints topics and their partitions, or only the partitions with a problem.
 
 use std::collections::BTreeSet;
 use std::io::{self, Write};
@@ -39,7 +39,7 @@ pub(super) async fn describe(cluster: &Cluster, options: &Options, out: &mut dyn
     Ok(())
 }
 
-/// What `Uuid.fromString` says of text that is none.
+/// Returns the error of `Uuid.fromString` for an invalid UUID.
 fn bad_uuid(text: &str) -> String {
     if text.len() > 24 {
         let prefix: String = text.chars().take(24).collect();
@@ -61,7 +61,7 @@ async fn by_id(cluster: &Cluster, options: &Options, id: Uuid) -> Result<Vec<Str
     }
 }
 
-/// Which lines `--describe` prints.
+/// The filter that selects which lines `--describe` prints.
 struct View {
     problems: Vec<PartitionProblem>,
     overrides_only: bool,
@@ -94,7 +94,7 @@ impl View {
     }
 
     fn print(&self, topic: &DescribedTopic, out: &mut dyn Write) -> io::Result<()> {
-        // The Java client keeps all that the broker sent in a map, in whose order the tool picks from it.
+        // The Java client stores all configs in a hash map, and the tool filters them in that order.
         let mut configs: Vec<_> = topic.configs.iter().collect();
         hash_map_order_sized(&mut configs, |entry| &entry.name);
         let own = || configs.iter().filter(|entry| entry.source != Source::Default);
@@ -146,7 +146,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_leaderless_partition_is_told_as_kafka_tells_it() {
+    fn partition_line_matches_kafka() {
         let partition = DescribedPartition { partition: 1, replicas: vec![2, 1], ..Default::default() };
         assert_eq!(
             partition_line("t", &partition),

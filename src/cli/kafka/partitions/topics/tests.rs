@@ -14,7 +14,7 @@ fn refused(line: &str) -> String {
 }
 
 #[test]
-fn rules_between_options_are_kafkas() {
+fn option_validation_matches_kafka() {
     assert_eq!(refused("--list"), "--bootstrap-server must be specified");
     assert_eq!(refused("--bootstrap-server b:1 --create"), "Missing required argument \"[topic]\"");
     assert_eq!(refused("--bootstrap-server b:1 --alter --topic t"), "Missing required argument \"[partitions]\"");
@@ -33,7 +33,7 @@ fn rules_between_options_are_kafkas() {
 }
 
 #[test]
-fn assignments_and_configs_are_read_as_kafka_reads_them() {
+fn parses_assignments_and_configs_like_kafka() {
     assert_eq!(parse_assignment("1:2, 2:3").unwrap(), [[1, 2], [2, 3]]);
     assert_eq!(
         parse_assignment("1:1").unwrap_err().message,

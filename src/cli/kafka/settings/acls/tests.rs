@@ -21,7 +21,7 @@ fn lines(line: &str) -> Vec<String> {
 }
 
 #[test]
-fn options_that_do_not_go_together_are_refused_in_kafkas_words() {
+fn conflicting_option_errors_match_kafka() {
     for (line, message) in [
         ("--list", "One of --bootstrap-server or --bootstrap-controller must be specified"),
         ("--bootstrap-server a:1", "Command must include exactly one action: --list, --add, --remove. "),
@@ -34,7 +34,7 @@ fn options_that_do_not_go_together_are_refused_in_kafkas_words() {
 }
 
 #[test]
-fn the_shortcuts_are_united_where_they_speak_of_the_same_topic() {
+fn merges_producer_and_consumer_acls_on_the_same_topic() {
     assert_eq!(
         lines("--producer --consumer --topic t --group g --allow-principal User:a"),
         ["TOPIC READ ALLOW", "TOPIC WRITE ALLOW", "TOPIC CREATE ALLOW", "TOPIC DESCRIBE ALLOW", "GROUP READ ALLOW"]
@@ -46,7 +46,7 @@ fn the_shortcuts_are_united_where_they_speak_of_the_same_topic() {
 }
 
 #[test]
-fn an_operation_that_a_resource_does_not_know_is_refused() {
+fn rejects_operation_that_the_resource_type_does_not_support() {
     let options = options("--topic t --operation idempotentwrite --allow-principal User:a");
     let Err(AclsError::Stop(Stop::Usage(message))) = wanted(&options, PatternType::Literal) else { panic!() };
     assert!(message.starts_with("ResourceType TOPIC only supports operations [Read, Write, "), "{message}");

@@ -1,7 +1,7 @@
 use super::*;
 
 #[test]
-fn a_credential_is_a_password_and_maybe_iterations() {
+fn parses_password_with_optional_iterations() {
     let read = |text| credential(ScramMechanism::Sha256, text);
     assert_eq!(read("password=p,q=r"), Ok((4096, "p,q=r")));
     assert_eq!(read("iterations=8192,password="), Ok((8192, "")));
@@ -15,7 +15,7 @@ fn a_credential_is_a_password_and_maybe_iterations() {
 }
 
 #[test]
-fn a_type_without_a_name_means_all_of_it() {
+fn type_without_name_matches_all_entities() {
     let plan =
         Plan { types: vec!["users".into(), "clients".into()], names: vec!["u".into()], all: false, changes: None };
     let expected = [(EntityType::User, Filter::Named("u".into())), (EntityType::ClientId, Filter::Any)];

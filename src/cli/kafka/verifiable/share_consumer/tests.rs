@@ -10,7 +10,7 @@ fn said(line: &str) -> (u8, String, String) {
 }
 
 #[test]
-fn the_command_line_is_judged_in_kafkas_words() {
+fn help_and_usage_errors_match_kafka() {
     let (code, out, _) = said("");
     assert_eq!(code, 0);
     assert!(
@@ -36,7 +36,7 @@ fn the_command_line_is_judged_in_kafkas_words() {
 }
 
 #[test]
-fn events_have_their_fields_in_the_order_of_kafkas_tool() {
+fn event_field_order_matches_kafka() {
     let answer = |error| Acknowledged { topic: "t".into(), partition: 1, offsets: vec![4, 5], error };
     let (mut out, mut err, mut total) = (Vec::new(), Vec::new(), 0);
     let mut streams = Streams { out: &mut out, err: &mut err };
@@ -54,7 +54,7 @@ fn events_have_their_fields_in_the_order_of_kafkas_tool() {
 }
 
 #[test]
-fn a_pattern_goes_round_by_offset() {
+fn ack_pattern_cycles_by_offset() {
     let pattern = |text: &str| pattern(text, Mode::Commits);
     let three = pattern("accept, release,REJECT").unwrap();
     assert_eq!(verdict(&three, 4), Some(Acknowledge::Release));
