@@ -1,4 +1,4 @@
-//! Who gets in, and what they may do.
+//! Authentication, authorization and TLS.
 
 mod acls;
 mod admin;

@@ -1,4 +1,4 @@
-// franz-go as producer and consumer: a hundred records into a topic and out again, as the settings in the first argument say.
+// Produces 100 records with franz-go and consumes them again. The first argument is the config, as JSON.
 package main
 
 import (

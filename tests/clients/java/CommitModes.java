@@ -10,7 +10,7 @@ import org.apache.kafka.common.serialization.StringDeserializer;
 /**
  * Reads a whole topic three times, in three groups: with automatic, synchronous and asynchronous commits.
  *
- * usage: CommitModes BOOTSTRAP TOPIC COUNT: prints "mode records committed" once a mode
+ * usage: CommitModes BOOTSTRAP TOPIC COUNT: prints "mode records committed" for each mode
  */
 public class CommitModes {
     public static void main(String[] args) {

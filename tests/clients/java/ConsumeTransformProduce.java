@@ -14,10 +14,10 @@ import org.apache.kafka.common.serialization.StringDeserializer;
 import org.apache.kafka.common.serialization.StringSerializer;
 
 /**
- * Copies a topic to another one in upper case, each poll with its offsets in one transaction. Every third transaction is
- * aborted after its records were sent, and done again.
+ * Copies a topic to another topic in upper case. Each poll's records and offsets are committed in one transaction. Every
+ * third transaction is aborted after its records were sent, and then retried.
  *
- * usage: ConsumeTransformProduce BOOTSTRAP FROM TO COUNT: ends when COUNT records are copied, and prints the transactions
+ * usage: ConsumeTransformProduce BOOTSTRAP FROM TO COUNT: exits after COUNT records and prints the transaction counts
  */
 public class ConsumeTransformProduce {
     public static void main(String[] args) {

@@ -11,10 +11,10 @@ import org.apache.kafka.clients.admin.NewTopic;
 import org.apache.kafka.common.config.ConfigResource;
 
 /**
- * Makes a topic with overrides, sets dynamic broker settings, and prints every setting of topic, broker 1 and group.
+ * Creates a topic with overrides, sets dynamic broker configs, and prints every config of the topic, broker 1 and a group.
  *
- * usage: DescribeConfigs BOOTSTRAP: kind, name, value, source, sensitive, read-only, type, synonyms, parted by tabs; then
- * the texts of refused changes
+ * usage: DescribeConfigs BOOTSTRAP: prints kind, name, value, source, sensitive, read-only, type and synonyms, separated
+ * by tabs, and then the error messages of rejected changes
  */
 public class DescribeConfigs {
     public static void main(String[] args) throws Exception {
@@ -27,7 +27,7 @@ public class DescribeConfigs {
             set(admin, all, "log.cleaner.threads", "2");
             set(admin, broker, "log.cleaner.threads", "1");
             set(admin, all, "log.retention.ms", "86400000");
-            // The broker applies what it reads from the metadata log some time after the controller has answered.
+            // The broker applies a change from the metadata log some time after the controller has responded.
             while (!value(admin, new ConfigResource(ConfigResource.Type.TOPIC, "described"), "retention.ms").equals("86400000")) {
                 Thread.sleep(100);
             }

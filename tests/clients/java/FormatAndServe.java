@@ -1,6 +1,10 @@
 import java.util.Arrays;
 
-/** Kafka's storage tool and then its server in one virtual machine, for they load the same classes: PROPERTIES [WORD]... */
+/**
+ * Runs Kafka's storage tool and then its server in one JVM, because they load the same classes.
+ *
+ * usage: FormatAndServe PROPERTIES [STORAGE_TOOL_ARG]...
+ */
 public class FormatAndServe {
     public static void main(String[] args) {
         if (args.length > 1 && kafka.tools.StorageTool.execute(Arrays.copyOfRange(args, 1, args.length), System.out) != 0) {

@@ -8,9 +8,9 @@ import org.apache.kafka.clients.producer.RecordMetadata;
 import org.apache.kafka.common.serialization.StringSerializer;
 
 /**
- * An idempotent producer with five batches in flight, once with each codec.
+ * Runs an idempotent producer with five batches in flight, once for each compression codec.
  *
- * usage: IdempotentProducer BOOTSTRAP TOPIC COUNT: prints the offset of each record, in the order of sending
+ * usage: IdempotentProducer BOOTSTRAP TOPIC COUNT: prints the offset of each record, in send order
  */
 public class IdempotentProducer {
     public static void main(String[] args) throws Exception {

@@ -14,8 +14,8 @@ import org.apache.kafka.common.errors.RebalanceInProgressException;
 import org.apache.kafka.common.serialization.StringDeserializer;
 
 /**
- * Two members of one group with CooperativeStickyAssignor; each commits by hand what it has printed. The second joins
- * when the first has its partitions, so that the group rebalances while records flow.
+ * Runs two members of one group with CooperativeStickyAssignor. Each manually commits the records that it has printed.
+ * The second joins after the first has its partitions, so that the group rebalances during consumption.
  *
  * usage: ManualCommit BOOTSTRAP GROUP TOPIC COUNT: prints partition, key and value of COUNT records
  */
@@ -50,7 +50,7 @@ public class ManualCommit {
                     try {
                         consumer.commitSync(done);
                     } catch (RebalanceInProgressException e) {
-                        // On the way out, with every record printed, nobody will read the offset any more.
+                        // During shutdown all records have been printed, so no consumer needs the offset.
                         if (LEFT.get() > 0) throw e;
                     }
                 }
@@ -70,8 +70,8 @@ public class ManualCommit {
                     consumer.commitSync(done);
                     done.clear();
                 } catch (RebalanceInProgressException e) {
-                    // A cooperative member keeps its partitions while the group rebalances: what it must give up is
-                    // committed on the way out, and the rest with the next records.
+                    // A cooperative member keeps its partitions while the group rebalances. Offsets of revoked
+                    // partitions are committed in onPartitionsRevoked, and the others with the next records.
                 }
                 synchronized (ManualCommit.class) {
                     System.out.print(lines);

@@ -14,9 +14,9 @@ import org.apache.kafka.common.utils.Time;
 import org.apache.kafka.common.utils.Utils;
 
 /**
- * A Kafka that is formatted, started and used by each of its clients: it loads the classes that tests need.
+ * Formats and starts Kafka and uses each kind of client once, in order to load the classes that the tests need.
  *
- * usage: ShortLife BOOTSTRAP PROPERTIES WORD_OF_THE_STORAGE_TOOL...
+ * usage: ShortLife BOOTSTRAP PROPERTIES STORAGE_TOOL_ARG...
  */
 public class ShortLife {
     public static void main(String[] args) throws Exception {
@@ -28,7 +28,7 @@ public class ShortLife {
             error.printStackTrace();
             System.exit(1);
         }
-        // The server's threads would live on.
+        // Otherwise the server's threads would keep the JVM running.
         System.exit(0);
     }
 

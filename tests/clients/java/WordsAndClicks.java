@@ -8,9 +8,9 @@ import org.apache.kafka.streams.kstream.JoinWindows;
 import org.apache.kafka.streams.kstream.KStream;
 
 /**
- * A Kafka Streams application with state, exactly once: how often each word of `lines` came so far goes to `counts`, and each
- * `clicks` record to `joined` with every record of `shows` of the same key whose time is within five seconds of its own. Times
- * are the records' values.
+ * A stateful Kafka Streams application with exactly-once semantics. It writes the running count of each word in `lines`
+ * to `counts`. It also joins `clicks` with `shows` by key, in a window of five seconds, and writes the result to `joined`.
+ * The record values are the timestamps.
  *
  * usage: WordsAndClicks BOOTSTRAP STATE_DIRECTORY TIMEOUT_MS: runs until it is killed
  */
@@ -23,7 +23,7 @@ public class WordsAndClicks {
         settings.put("processing.guarantee", "exactly_once_v2");
         settings.put("commit.interval.ms", "100");
         settings.put("num.stream.threads", "2");
-        // Every change of a count is sent, none swallowed by the next.
+        // Disable the cache, so that every update of a count is emitted.
         settings.put("statestore.cache.max.bytes", "0");
         settings.put("default.key.serde", Serdes.StringSerde.class);
         settings.put("default.value.serde", Serdes.StringSerde.class);
@@ -46,7 +46,7 @@ public class WordsAndClicks {
         streams.start();
     }
 
-    /** A record's time is its value, where that is a number. */
+    /** Uses a record's value as its timestamp if the value is a number. */
     public static class ByValue implements org.apache.kafka.streams.processor.TimestampExtractor {
         @Override
         public long extract(org.apache.kafka.clients.consumer.ConsumerRecord<Object, Object> record, long partitionTime) {

@@ -8,5 +8,5 @@ mod probes;
 mod rules;
 mod under_change;
 
-/// The setting that turns them on.
+/// The config that enables ACLs.
 const AUTHORIZER: &str = "authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer";

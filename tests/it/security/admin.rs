@@ -1,5 +1,5 @@
-//! Logins at the admin daemon: the users, tokens and certificates of a Kafka listener, over HTTP, with the rights that they have
-//! there, whichever broker has what they ask for.
+//! Authentication at the admin daemon. It accepts the users, tokens and certificates of a Kafka listener over HTTP, and
+//! applies the same ACLs, whichever broker holds the requested data.
 
 use std::fs;
 use std::process::{Command, Stdio};
@@ -22,7 +22,7 @@ const AUTHORIZER: &str = "authorizer.class.name=org.apache.kafka.metadata.author
 const SUPER_USERS: &str = "super.users=User:ANONYMOUS;User:root";
 const MECHANISM: &str = "sasl.enabled.mechanisms=SCRAM-SHA-256";
 
-/// Somebody at a daemon.
+/// An HTTP client with the credentials of one user.
 struct User<'a> {
     admin: &'a str,
     authorization: String,
@@ -36,14 +36,14 @@ impl<'a> User<'a> {
 
     fn ask(&self, method: &str, path: &str, body: &str) -> Answer {
         let who = format!("Host: {}\r\n{}", self.admin, self.authorization);
-        ask(self.admin, method, path, body, &who).expect("the admin daemon answers")
+        ask(self.admin, method, path, body, &who).expect("the admin daemon responds")
     }
 
     fn get(&self, path: &str) -> Answer {
         self.ask("GET", path, "")
     }
 
-    /// What a field of all in a list is.
+    /// Returns `field` of every item in the list at `path`.
     fn list(&self, path: &str, field: &str) -> Vec<String> {
         let answer = self.get(path);
         assert_eq!(answer.status, 200, "{path}: {}", answer.body);
@@ -58,8 +58,8 @@ fn set_password(bootstrap: &str, user: &str) {
     assert_eq!(done.code, 0, "{}{}", done.out, done.err);
 }
 
-/// Three nodes whose daemons ask for logins, with the users root, who may do everything, and alice, who may use one topic and
-/// one group.
+/// Starts three nodes whose admin daemons require authentication. The user root is a super user, and alice can use one
+/// topic and one group.
 fn guarded_cluster() -> (LocalCluster, Vec<String>) {
     let cluster = LocalCluster::start(3, &[AUTHORIZER, SUPER_USERS, MECHANISM]);
     for words in [
@@ -91,7 +91,7 @@ fn guarded_cluster() -> (LocalCluster, Vec<String>) {
 }
 
 #[test]
-fn a_user_may_do_over_http_what_he_may_do_at_a_listener_whichever_broker_has_it() {
+fn acls_apply_over_http_whichever_broker_holds_the_data() {
     let (cluster, admins) = guarded_cluster();
     cluster.wait_until_in_sync();
     let id = cluster.metadata().and_then(|metadata| metadata.cluster_id).unwrap();
@@ -122,7 +122,7 @@ fn a_user_may_do_over_http_what_he_may_do_at_a_listener_whichever_broker_has_it(
         assert_eq!(alice.get("/metrics").json()["error_code"], 40301);
         assert!(root.get("/metrics").body.contains("kafka_log_log_size{topic=\"hidden\""));
     }
-    // What the daemon knows of the cluster from others' looks is not for her.
+    // Data that the daemon cached for other users must not be visible to alice.
     let (root, alice) = (User::new(&admins[0], "root"), User::new(&admins[0], "alice"));
     let picture = format!("{at}/picture");
     assert!(wait_until(|| root.get(&picture).body.contains("\"hidden\"")), "{}", root.get(&picture).body);
@@ -130,7 +130,7 @@ fn a_user_may_do_over_http_what_he_may_do_at_a_listener_whichever_broker_has_it(
     assert!(!alice.get(&picture).body.contains("hidden"), "{}", alice.get(&picture).body);
 }
 
-/// A lone broker whose daemon takes the users of a listener, and its address.
+/// Starts a single broker whose admin daemon accepts the users of a listener. Returns it with the daemon's address.
 fn guarded(more: &[&str]) -> (Broker, String) {
     let admin = format!("127.0.0.1:{}", free_port());
     let door = format!("logbus.admin.listener=SASL_PLAINTEXT://{admin}");
@@ -141,24 +141,24 @@ fn guarded(more: &[&str]) -> (Broker, String) {
 }
 
 #[test]
-fn nobody_but_a_broker_may_ask_in_the_name_of_others() {
+fn only_brokers_can_send_envelope_requests() {
     let broker = Broker::with(&[AUTHORIZER, "super.users=User:root"]);
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
     let root = Principal { kind: "User".to_owned(), name: "root".to_owned() };
     let asked = runtime.block_on(async {
         let config = ClientConfig::new(vec![broker.bootstrap()]);
         let connection = Connection::open(&broker.bootstrap(), &config).await.unwrap();
-        assert!(connection.version_of::<EnvelopeRequest>().is_err(), "it is advertised");
+        assert!(connection.version_of::<EnvelopeRequest>().is_err(), "Envelope must not be advertised");
         let metadata = Bytes::from_static(&[0, 3, 0, 1, 0, 0, 0, 7, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff]);
         let envelope = enclose(&root, [127, 0, 0, 1].into(), metadata);
         connection.send_in(&envelope, 0, PATIENCE).await
     });
     assert!(matches!(asked, Err(ClientError::Disconnected { .. })), "{asked:?}");
-    broker.log_with("API key 58 is not served");
+    broker.log_with("API key 58 is not supported");
 }
 
 #[test]
-fn who_has_not_logged_in_hears_how_and_sees_only_what_tells_nothing() {
+fn unauthenticated_clients_get_a_challenge_and_only_public_routes() {
     let (broker, admin) = guarded(&[]);
     let host = format!("Host: {admin}\r\n");
     for path in ["/healthz", "/readyz", "/openapi.json", "/"] {
@@ -169,7 +169,7 @@ fn who_has_not_logged_in_hears_how_and_sees_only_what_tells_nothing() {
         assert_eq!((answer.status, &answer.json()["error_code"]), (401, &json!(401)), "{path}");
         assert!(head.contains("www-authenticate: Basic realm=\"logbus\""), "{head}");
     }
-    // A browser is not made to ask: the page does.
+    // The browser must not show its own password prompt, because the web page has a form.
     let (head, _) = exchange(&admin, "GET", "/v3/clusters", "", &format!("{host}X-Requested-With: page\r\n")).unwrap();
     assert!(head.contains("www-authenticate: Form") && !head.contains("Basic"), "{head}");
     let wrong = |name: &str, password: &str| {
@@ -181,12 +181,12 @@ fn who_has_not_logged_in_hears_how_and_sees_only_what_tells_nothing() {
     assert_eq!([wrong("root", "guessed"), wrong("eve", "guessed"), wrong("", "guessed")], [401; 3]);
     let bearer = User { admin: &admin, authorization: "Authorization: Bearer guessed\r\n".to_owned() };
     assert_eq!(bearer.get("/v3/clusters").status, 401);
-    let log = broker.log_with("sasl.enabled.mechanisms has no OAUTHBEARER");
-    assert!(log.contains("login refused: the password is wrong") && !log.contains("guessed"), "{log}");
+    let log = broker.log_with("OAUTHBEARER is not in sasl.enabled.mechanisms");
+    assert!(log.contains("authentication failed: wrong password") && !log.contains("guessed"), "{log}");
 }
 
 #[test]
-fn a_changed_password_holds_at_once_and_a_lost_answer_is_given_to_its_own_user() {
+fn password_changes_apply_at_once_and_idempotency_keys_are_per_user() {
     let (broker, admin) = guarded(&[]);
     let (root, alice) = (User::new(&admin, "root"), User::new(&admin, "alice"));
     let at = format!("/v3/clusters/{}", root.list("/v3/clusters", "cluster_id")[0]);
@@ -204,7 +204,7 @@ fn a_changed_password_holds_at_once_and_a_lost_answer_is_given_to_its_own_user()
         keyed.ask("POST", &format!("{at}/topics"), r#"{"topic_name": "made"}"#).status
     };
     assert_eq!([keyed(&root), keyed(&root)], [201; 2]);
-    assert_ne!(keyed(&alice), 201, "that was somebody else's");
+    assert_ne!(keyed(&alice), 201, "alice must not get root's cached response");
 
     assert_eq!(alice.get("/v3/clusters").status, 200);
     let new = json!({"password": "another"}).to_string();
@@ -215,7 +215,7 @@ fn a_changed_password_holds_at_once_and_a_lost_answer_is_given_to_its_own_user()
     assert!(!broker.log().contains("another"));
 }
 
-/// A request of curl: status and body.
+/// Runs curl and returns the HTTP status and the body.
 fn curl(words: &[&str]) -> (String, String) {
     let done = ran(Command::new("curl").args(["-s", "-w", "\n%{http_code}"]).args(words).output().unwrap());
     let (body, status) = done.out.rsplit_once('\n').unwrap();
@@ -231,7 +231,7 @@ fn has_curl(test: &str) -> bool {
 }
 
 #[test]
-fn certificates_are_logins_and_are_replaced_while_the_daemon_runs() {
+fn client_certificates_authenticate_and_the_server_certificate_is_reloaded() {
     if !has_curl("certificates at the admin daemon") {
         return;
     }
@@ -291,12 +291,12 @@ fn certificates_are_logins_and_are_replaced_while_the_daemon_runs() {
     fs::copy(fixture("elsewhere.pem"), own.path()).unwrap();
     let name = format!("kafka.example.org:{port}:127.0.0.1");
     let other = format!("https://kafka.example.org:{port}/healthz");
-    // The name is none of the daemon's, which is said behind the handshake.
+    // The handshake succeeds with the new certificate. The 421 follows because the host name is not an allowed host.
     assert!(wait_until(|| curl(&["--cacert", &ca, "--resolve", &name, &other]).0 == "421"));
 }
 
 #[test]
-fn tokens_are_judged_as_at_the_listener_and_prometheus_scrapes_with_one() {
+fn tokens_are_validated_as_on_the_listener_and_prometheus_can_scrape_with_one() {
     let part = |text: &str| logbus::model::base64_encode(text.as_bytes()).trim_end_matches('=').replace('+', "-");
     let token = format!("{}.{}.", part(r#"{"alg":"none"}"#), part(r#"{"sub":"root","exp":99999999999}"#));
     let old = format!("{}.{}.", part(r#"{"alg":"none"}"#), part(r#"{"sub":"root","exp":9}"#));
@@ -311,7 +311,7 @@ fn tokens_are_judged_as_at_the_listener_and_prometheus_scrapes_with_one() {
     let get = |words: &[&str]| ran(logbus(["metrics", "get", "up*", "-a", &admin]).args(words).output().unwrap());
     let told = get(&[]);
     assert!(told.code == 1 && told.err.contains("--command-config"), "{}", told.err);
-    broker.log_with("login refused: it has expired");
+    broker.log_with("authentication failed: the token has expired");
 
     let directory = tempfile::tempdir().unwrap();
     let config = format!(
@@ -336,7 +336,7 @@ fn tokens_are_judged_as_at_the_listener_and_prometheus_scrapes_with_one() {
 }
 
 #[test]
-fn quotas_hold_a_user_back_over_http_too() {
+fn quotas_throttle_http_requests() {
     let (_broker, admin) = guarded(&[]);
     let settings = tempfile::NamedTempFile::new().unwrap();
     let module = "org.apache.kafka.common.security.scram.ScramLoginModule";
@@ -354,7 +354,7 @@ fn quotas_hold_a_user_back_over_http_too() {
         "data": [{"name": "producer_byte_rate", "value": 10_000}]
     });
     assert_eq!(root.ask("POST", &format!("{at}/client-quotas:alter"), &quota.to_string()).status, 204);
-    // Half a second's worth too much in each round, and more where the quota was not known yet.
+    // Each round exceeds the quota by half a second's worth, or by more if the quota was not applied yet.
     let record = json!({"value": {"type": "STRING", "data": "x".repeat(20_000)}}).to_string();
     let took = |began: Instant| began.elapsed() >= Duration::from_millis(500);
     let is_held = wait_until(|| {
@@ -368,7 +368,7 @@ fn quotas_hold_a_user_back_over_http_too() {
 }
 
 #[test]
-fn the_page_asks_for_a_login_and_shows_what_that_user_may_see() {
+fn the_web_page_requires_authentication_and_shows_only_authorized_topics() {
     let (broker, admin) = guarded(&[]);
     for words in
         ["topics create alices", "topics create hidden", "acls add --topic alices --allow User:alice --operation read"]
@@ -376,7 +376,9 @@ fn the_page_asks_for_a_login_and_shows_what_that_user_may_see() {
         let done = logbus(words.split(' ')).args(["-b", &broker.bootstrap()]).output().unwrap();
         assert!(done.status.success(), "{words}");
     }
-    let Some(mut tab) = Tab::open("the page asks for a login", &format!("http://{admin}/#/topics")) else { return };
+    let Some(mut tab) = Tab::open("authentication on the web page", &format!("http://{admin}/#/topics")) else {
+        return;
+    };
     let log_in = |tab: &mut Tab, password: &str| {
         tab.shows("Log in to see the cluster");
         tab.run(&format!(
@@ -385,7 +387,7 @@ fn the_page_asks_for_a_login_and_shows_what_that_user_may_see() {
         ));
     };
     log_in(&mut tab, "guessed");
-    tab.shows("the login is refused");
+    tab.shows("authentication failed");
     log_in(&mut tab, "alice-secret");
     tab.shows("alices");
     let seen = tab.run("document.body.innerText").to_string();
@@ -395,7 +397,7 @@ fn the_page_asks_for_a_login_and_shows_what_that_user_may_see() {
 }
 
 #[test]
-fn an_unauthenticated_daemon_that_other_machines_could_reach_keeps_a_secured_broker_from_starting() {
+fn a_secured_broker_refuses_to_start_with_an_exposed_unauthenticated_admin_daemon() {
     let home = tempfile::tempdir().unwrap();
     let mut command = logbus(["broker", "--listener", "127.0.0.1:0", "--admin-listener", "0.0.0.0:8082", "--data-dir"]);
     let refused = ran(command.arg(home.path().join("data")).args(["--override", AUTHORIZER]).output().unwrap());
@@ -408,7 +410,7 @@ fn an_unauthenticated_daemon_that_other_machines_could_reach_keeps_a_secured_bro
 }
 
 #[test]
-fn entries_users_and_quotas_are_kept_over_http() {
+fn acls_users_and_quotas_are_managed_over_http() {
     let (_broker, admin) = guarded(&[]);
     let root = User::new(&admin, "root");
     let at = format!("/v3/clusters/{}", root.list("/v3/clusters", "cluster_id")[0]);
@@ -438,7 +440,11 @@ fn entries_users_and_quotas_are_kept_over_http() {
         let refused = root.ask("POST", &acls, &body.to_string());
         assert!(refused.status == 400 && refused.body.contains(said), "{}", refused.body);
     }
-    assert_eq!(root.ask("DELETE", &format!("{acls}?resource_type=TOPIC"), "").status, 400, "all four are needed");
+    assert_eq!(
+        root.ask("DELETE", &format!("{acls}?resource_type=TOPIC"), "").status,
+        400,
+        "all four filter parameters are required"
+    );
     let all = format!("{acls}?resource_type=TOPIC&pattern_type=ANY&operation=ANY&permission=ANY");
     assert_eq!(root.ask("DELETE", &all, "").json()["data"].as_array().unwrap().len(), 3);
     assert_eq!(root.get(&acls).json()["data"], json!([]));

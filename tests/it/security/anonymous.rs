@@ -1,4 +1,4 @@
-//! The admin daemon without authentication: what ACLs leave to `User:ANONYMOUS`, and where it may listen.
+//! The admin daemon without authentication: what the ACLs allow `User:ANONYMOUS`, and where the daemon may listen.
 
 use std::io::{BufRead as _, BufReader, Read as _, Write as _};
 use std::net::{Shutdown, TcpStream};
@@ -94,7 +94,7 @@ fn half_sent_requests_leave_file_descriptors_for_kafka_clients_and_probes() {
 }
 
 #[test]
-fn the_retry_of_a_request_whose_body_broke_off_is_carried_out() {
+fn the_retry_of_a_request_with_a_truncated_body_is_executed() {
     let broker = Broker::start();
     let (topics, key) = (format!("{}/topics", cluster(&broker)), "Idempotency-Key: one\r\n");
     let mut stream = TcpStream::connect(broker.admin().trim_start_matches("http://")).unwrap();

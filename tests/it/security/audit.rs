@@ -1,4 +1,4 @@
-//! The audit trail: who did what to which resource, allowed or denied.
+//! The audit log: which principal did which operation on which resource, and whether it was allowed.
 
 use std::collections::BTreeSet;
 
@@ -10,7 +10,7 @@ use super::logins::wire::Wire;
 use crate::support::harness::{logbus, ran};
 
 #[test]
-fn the_trail_says_who_did_what_and_whether_he_was_let() {
+fn the_audit_log_records_principal_operation_and_outcome() {
     let node = Guarded::start(&["logbus.audit.events=denied,allowed,changes,logins"], &[]);
     let done = |user, words: &str, input: &str| {
         let ran = node.run_as(user, words, input);
@@ -38,7 +38,7 @@ fn the_trail_says_who_did_what_and_whether_he_was_let() {
     let entries = node.told(&[("event", "change"), ("api", "CreateAcls")]);
     assert_eq!(entries[0]["changes"]["entry"]["principal"], "User:alice");
 
-    // Three connections wrote, and that is one thing that alice does.
+    // Writes from three connections of the same principal produce one event.
     let wrote = node.told(&[("outcome", "allowed"), ("operation", "WRITE"), ("resource_name", "orders")]);
     assert_eq!(wrote.len(), 1, "{wrote:?}");
     assert_eq!((&wrote[0]["principal"], &wrote[0]["api"]), (&json!("User:alice"), &json!("Produce")));
@@ -48,11 +48,11 @@ fn the_trail_says_who_did_what_and_whether_he_was_let() {
     assert_eq!((&read["principal"], &read["entry"]["permission"]), (&json!("User:alice"), &json!("DENY")));
     let deleted = &node.told(&[("outcome", "denied"), ("api", "DeleteTopics")])[0];
     assert_eq!((&deleted["operation"], &deleted["entry"]), (&json!("DELETE"), &Value::Null));
-    assert_eq!(deleted["reason"], "no entry allows it");
+    assert_eq!(deleted["reason"], "no ACL allows it");
 
     let logins = node.told(&[("event", "login"), ("outcome", "denied"), ("mechanism", "PLAIN")]);
     let users: BTreeSet<String> = logins.iter().map(|login| login["principal"].to_string()).collect();
-    // Whoever is nobody may have typed a password for his name.
+    // An unknown user name is not recorded, because it may be a password typed in the wrong field.
     assert_eq!(users, BTreeSet::from(["null".to_owned(), "\"User:alice\"".to_owned()]));
     assert!(!node.told(&[("event", "login"), ("outcome", "allowed"), ("principal", "User:alice")]).is_empty());
 
@@ -64,7 +64,7 @@ fn the_trail_says_who_did_what_and_whether_he_was_let() {
 }
 
 #[test]
-fn many_denials_take_a_few_lines_and_the_others_are_counted() {
+fn repeated_denials_are_rate_limited_and_the_rest_are_counted() {
     let mut node = Guarded::start(&["logbus.audit.lines.per.minute=5"], &[]);
     let mut alice = Wire::to(node.sasl);
     assert_eq!(alice.plain(ALICE.0, ALICE.1).error_code, 0);
@@ -80,7 +80,7 @@ fn many_denials_take_a_few_lines_and_the_others_are_counted() {
     };
     let (written, counted) = (of("denied"), of("left-out"));
     let left_out: u64 = counted.iter().filter_map(|line| line["left_out"].as_u64()).sum();
-    // A minute may have ended meanwhile.
+    // The limit may have been reset by the start of a new minute.
     assert!((5..50).contains(&written.len()) && written.len() as u64 + left_out == 50, "{trail:#?}");
 }
 
@@ -94,20 +94,20 @@ fn an_auto_created_topic_is_audited() {
 }
 
 #[test]
-fn without_a_trail_denials_are_in_the_log() {
+fn without_an_audit_file_denials_go_to_the_broker_log() {
     let node = Guarded::start(&["logbus.audit.file="], &[]);
     assert_ne!(node.run_as(ALICE, "topics create mine", "").code, 0);
-    let said = "denied: create on topic mine: no entry is about it";
+    let said = "denied: create on topic mine: the resource has no ACLs";
     assert!(crate::support::harness::wait_until(|| node.log().contains(said)), "{}", node.log());
     assert!(node.log().contains("principal=User:alice"));
 }
 
 #[test]
-fn a_trail_that_cannot_be_written_stops_the_start_and_names_the_setting() {
+fn an_unwritable_audit_file_fails_startup_and_names_the_setting() {
     let home = tempfile::tempdir().unwrap();
     let mut broker = logbus(["broker", "--listener", "127.0.0.1:0", "--admin-listener", "none", "--data-dir"]);
     broker.arg(home.path().join("data")).args(["--override", "logbus.audit.file=/nowhere/audit.json"]);
     let refused = ran(broker.output().unwrap());
     assert_ne!(refused.code, 0);
-    assert!(refused.err.contains("logbus.audit.file=/nowhere/audit.json cannot be written"), "{}", refused.err);
+    assert!(refused.err.contains("cannot write to logbus.audit.file=/nowhere/audit.json"), "{}", refused.err);
 }

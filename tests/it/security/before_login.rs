@@ -1,4 +1,4 @@
-//! What a node does for those who have not said who they are: little, and it costs next to nothing.
+//! Unauthenticated connections: a node serves only a few requests on them and spends few resources on them.
 
 mod damage;
 
@@ -18,7 +18,7 @@ use super::oauth::provider;
 use crate::support::harness::{PATIENCE, wait_until};
 use crate::support::mutation::{Dice, fuzz_rounds};
 
-/// What the system knows of a process: open files, and memory in KiB.
+/// Returns the number of open files of a process and its resident memory in KiB.
 fn held(pid: u32) -> (usize, usize) {
     let files = fs::read_dir(format!("/proc/{pid}/fd")).unwrap().count();
     let status = fs::read_to_string(format!("/proc/{pid}/status")).unwrap();
@@ -26,7 +26,7 @@ fn held(pid: u32) -> (usize, usize) {
     (files, memory.trim().trim_end_matches(" kB").parse().unwrap())
 }
 
-/// Whether users are served at both doors.
+/// Returns whether the node serves clients on both the SASL and the TLS listener.
 fn serves(node: &Guarded) -> bool {
     let mut alice = Wire::to(node.sasl);
     let is_in = alice.plain(ALICE.0, ALICE.1).error_code == 0 && alice.ask(&ListGroupsRequest::default(), 4).is_some();
@@ -41,7 +41,7 @@ fn serves(node: &Guarded) -> bool {
 }
 
 #[test]
-fn only_what_leads_to_a_login_is_answered_before_it() {
+fn only_api_versions_and_sasl_handshake_are_served_before_authentication() {
     let node = Guarded::start(&[], &[]);
     for key in ApiKey::ALL {
         let head = [key.code().to_be_bytes(), key.versions().start().to_be_bytes()].concat();
@@ -53,12 +53,12 @@ fn only_what_leads_to_a_login_is_answered_before_it() {
 }
 
 #[test]
-fn who_does_not_log_in_costs_64_kib_at_most_and_has_to_go() {
+fn unauthenticated_connections_use_at_most_64_kib_and_time_out() {
     const STRANGERS: usize = 400;
     let node = Guarded::start(&[], &[]);
     assert!(serves(&node));
     let (files, before) = held(node.pid());
-    // The largest frame that is taken, but for its last bytes.
+    // The largest accepted frame, without its last bytes.
     let frame = [&65_536u32.to_be_bytes()[..], &vec![0; 65_000]].concat();
     let strangers: Vec<TcpStream> = (0..STRANGERS)
         .map(|_| {
@@ -67,20 +67,20 @@ fn who_does_not_log_in_costs_64_kib_at_most_and_has_to_go() {
             stranger
         })
         .collect();
-    assert!(serves(&node), "others do not feel it");
+    assert!(serves(&node), "other clients must still be served");
     let (_, after) = held(node.pid());
-    // And what a task and a socket take.
+    // The extra 16 KiB are for the task and the socket.
     assert!(after.saturating_sub(before) / STRANGERS <= 64 + 16, "{before} KiB grew to {after} KiB");
     let mut larger = TcpStream::connect(("127.0.0.1", node.sasl)).unwrap();
     larger.write_all(&65_537u32.to_be_bytes()).unwrap();
-    assert_eq!(larger.read(&mut [0]).unwrap_or(0), 0, "a larger frame is refused at its length");
-    // The broker ends them: no client does anything.
+    assert_eq!(larger.read(&mut [0]).unwrap_or(0), 0, "a larger frame must be rejected by its length prefix");
+    // The broker closes the connections while the clients stay idle.
     assert!(wait_until(|| held(node.pid()).0 <= files), "{:?}", held(node.pid()));
     drop(strangers);
 }
 
 #[test]
-fn damaged_handshakes_logins_and_tokens_are_refused_while_others_are_served() {
+fn corrupt_handshakes_sasl_messages_and_tokens_are_rejected_while_other_clients_are_served() {
     let home = tempfile::tempdir().unwrap();
     let keys = home.path().join("keys.json");
     fs::write(&keys, provider::keys()).unwrap();
@@ -92,7 +92,7 @@ fn damaged_handshakes_logins_and_tokens_are_refused_while_others_are_served() {
         &format!("sasl.oauthbearer.jwks.endpoint.url={url}"),
         "sasl.oauthbearer.expected.audience=kafka",
         "sasl.oauthbearer.expected.issuer=https://idp.example",
-        // Guessing is not what this is about.
+        // The delay against password guessing would only slow down this test.
         "connection.failed.authentication.delay.ms=0",
     ];
     let allowed = format!("-Dorg.apache.kafka.sasl.oauthbearer.allowed.urls={url}");
@@ -119,7 +119,7 @@ fn damaged_handshakes_logins_and_tokens_are_refused_while_others_are_served() {
     std::thread::scope(|scope| {
         scope.spawn(|| {
             while !is_over.load(Ordering::Relaxed) {
-                assert!(serves(&node), "after {}", served.load(Ordering::Relaxed));
+                assert!(serves(&node), "after {} successful checks", served.load(Ordering::Relaxed));
                 served.fetch_add(1, Ordering::Relaxed);
             }
         });
@@ -132,16 +132,16 @@ fn damaged_handshakes_logins_and_tokens_are_refused_while_others_are_served() {
     assert!(after < before + 16 * 1024, "{before} KiB grew to {after} KiB");
     let log = node.log();
     assert!(!log.contains("panicked"), "{log}");
-    let refusals = ["login refused", "no TLS with a client", "connection closed"];
+    let refusals = ["authentication failed: ", "TLS handshake failed", "connection closed"];
     let lines = log.lines().filter(|line| refusals.iter().any(|refusal| line.contains(refusal))).count();
-    assert!(lines > 0 && lines as u64 <= rounds / 2, "{lines} lines for {rounds} refusals");
+    assert!(lines > 0 && lines as u64 <= rounds / 2, "{lines} log lines for {rounds} rejections");
 }
 
 #[test]
-fn a_password_in_the_wrong_place_is_nobody_s_name() {
+fn a_password_sent_as_the_user_name_is_not_logged() {
     let node = Guarded::start(&[], &[]);
     assert_ne!(Wire::to(node.sasl).plain("typed-password", "x").error_code, 0);
-    assert!(wait_until(|| node.log().contains("login refused")));
+    assert!(wait_until(|| node.log().contains("authentication failed: ")));
     let told = node.told(&[("event", "login"), ("outcome", "denied")]);
     let texts = [node.log(), format!("{told:?}")];
     let hidden = ["typed-password".to_owned(), base64_encode(b"typed-password")];
@@ -176,10 +176,10 @@ fn an_unsupported_request_is_logged_once_for_each_client_with_its_client_id() {
     send(node.plain, 999, "unknown-api");
     send(node.sasl, list_offsets, "no-sasl");
     for (client_id, reason) in [
-        ("other-app", "version 0 of ListOffsets is not served"),
-        ("unknown-api", "API key 999 is not served"),
-        ("no-sasl", "ListOffsets before a login"),
-        ("old-app", "version 0 of ListOffsets is not served"),
+        ("other-app", "version 0 of ListOffsets is not supported"),
+        ("unknown-api", "API key 999 is not supported"),
+        ("no-sasl", "unexpected ListOffsets request before SASL authentication"),
+        ("old-app", "version 0 of ListOffsets is not supported"),
     ] {
         let lines = || node.log().lines().filter(|line| line.contains(client_id) && line.contains(reason)).count();
         assert!(wait_until(|| lines() > 0), "{client_id}");

@@ -1,5 +1,5 @@
-//! Clients of other families over TLS, with certificates, and with every login that they have; those of librdkafka, Java and
-//! kafka-python have their tests beside the listeners (`tls`, `logins`).
+//! aiokafka, franz-go and kafkajs over TLS, with client certificates and with every SASL mechanism. The tests for
+//! librdkafka, Java and kafka-python are in `tls` and `logins`.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -15,7 +15,7 @@ use crate::support::tls_front::fixture;
 
 const MECHANISMS: [&str; 4] = ["PLAIN", "SCRAM-SHA-256", "SCRAM-SHA-512", "OAUTHBEARER"];
 
-/// The client programs that are installed: a name, and the command that takes the settings as its last word.
+/// Returns the installed client programs: a name, and a command that takes the config as its last argument.
 fn programs(test: &str) -> Vec<(&'static str, Vec<PathBuf>)> {
     let (cache, sources) = (repository().join(".cache"), repository().join("tests/clients"));
     let python = cache.join("venv/bin/python");
@@ -37,7 +37,7 @@ fn programs(test: &str) -> Vec<(&'static str, Vec<PathBuf>)> {
     all.into_iter().filter(|(_, is_there, _)| *is_there).map(|(name, _, words)| (name, words)).collect()
 }
 
-/// A node with a listener of TLS, one that wants certificates, and one that wants logins over TLS.
+/// Starts a node with listeners for TLS, mutual TLS, SASL over TLS and plaintext.
 fn node([tls, mutual, login, plain]: [u16; 4]) -> Node {
     let controller = free_port();
     let module = "org.apache.kafka.common.security";
@@ -65,7 +65,7 @@ fn node([tls, mutual, login, plain]: [u16; 4]) -> Node {
     Node::start(&text)
 }
 
-/// The key of the clients' certificate, without its password.
+/// Writes the unencrypted key of the client certificate to a file, and returns its path.
 fn client_key(at: &Path) -> Option<PathBuf> {
     let file = at.join("client.key");
     let from = fixture("client.pem");
@@ -75,7 +75,7 @@ fn client_key(at: &Path) -> Option<PathBuf> {
     Some(file)
 }
 
-/// A token that nobody signs, as listeners without an identity provider take it.
+/// Returns an unsigned token, which listeners without an identity provider accept.
 fn token() -> String {
     let now = TimestampMs::now().0 / 1000;
     let claims = json!({ "sub": "alice", "iat": now, "exp": now + 3600 });
@@ -83,8 +83,8 @@ fn token() -> String {
 }
 
 #[test]
-fn other_families_of_clients_get_in_by_every_way_they_know() {
-    let test = "other_families_of_clients_get_in_by_every_way_they_know";
+fn other_client_libraries_authenticate_with_every_method() {
+    let test = "other_client_libraries_authenticate_with_every_method";
     let programs = programs(test);
     let files = tempfile::tempdir().unwrap();
     let Some(key) = client_key(files.path()) else { return skip(test, "no openssl") };

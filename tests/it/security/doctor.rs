@@ -1,5 +1,5 @@
-//! `logbus doctor` on clusters that are set up wrongly: each fault is planted, named with what mends it, and gone once that is
-//! done.
+//! `logbus doctor` on misconfigured clusters. Each test introduces a problem, checks that doctor reports it with a fix,
+//! applies the fix, and checks that the problem is gone.
 
 mod clients;
 mod nodes;

@@ -1,4 +1,4 @@
-//! A node with an authorizer, an audit trail and several ways to log in.
+//! A node with an authorizer, an audit log and several authentication methods.
 
 use std::fs;
 use std::path::PathBuf;
@@ -12,27 +12,28 @@ use crate::support::harness::{
 };
 use crate::support::tls_front::fixture;
 
-/// Who may log in by PLAIN, beside the administrator.
+/// The name and password of a PLAIN user who is not a super user.
 pub const ALICE: (&str, &str) = ("alice", "alice-secret");
 pub const ADMIN: (&str, &str) = ("admin", "admin-secret");
 
-/// A running one. Dropping it kills the process.
+/// A running node. Dropping it kills the process.
 pub struct Guarded {
     child: Child,
     log: Arc<Mutex<String>>,
     home: tempfile::TempDir,
-    /// Where everybody may do everything.
+    /// The port of the plaintext listener, whose clients are super users.
     pub plain: u16,
-    /// Where users log in.
+    /// The port of the SASL listener.
     pub sasl: u16,
-    /// Where they speak TLS, and may show a certificate.
+    /// The port of the TLS listener, where a client certificate is optional.
     pub ssl: u16,
-    /// The admin daemon.
+    /// The port of the admin daemon.
     pub admin: u16,
 }
 
 impl Guarded {
-    /// Starts one with more settings and variables of the environment. `{home}` in a setting is a directory of its own.
+    /// Starts a node with extra configs and environment variables. `{home}` in a config expands to the node's
+    /// directory.
     pub fn start(more: &[&str], env: &[(&str, &str)]) -> Guarded {
         let (home, [plain, sasl, ssl, admin, controller]) =
             (tempfile::tempdir().unwrap(), [(); 5].map(|()| free_port()));
@@ -69,26 +70,25 @@ impl Guarded {
         let log = collect(child.stderr.take().unwrap());
         let mut node = Guarded { child, log, home, plain, sasl, ssl, admin };
         let is_ready = wait_until(|| has_live_broker(plain) || node.child.try_wait().unwrap().is_some());
-        assert!(is_ready && has_live_broker(plain), "it did not start:\n{}", node.log());
+        assert!(is_ready && has_live_broker(plain), "the node did not start:\n{}", node.log());
         node
     }
 
-    /// A file of its directory.
+    /// Returns the path of a file in the node's directory.
     pub fn path(&self, name: &str) -> PathBuf {
         self.home.path().join(name)
     }
 
-    /// What it has logged so far.
+    /// Returns the node's log so far.
     pub fn log(&self) -> String {
         self.log.lock().unwrap().clone()
     }
 
-    /// The process id.
     pub fn pid(&self) -> u32 {
         self.child.id()
     }
 
-    /// A command as a user who logs in by PLAIN.
+    /// Builds a command that authenticates with PLAIN as the given user.
     pub fn as_user(&self, (name, password): (&str, &str), words: &str) -> Command {
         let file = self.path(&format!("{name}-{password}.properties"));
         let module = "org.apache.kafka.common.security.plain.PlainLoginModule required";
@@ -102,20 +102,20 @@ impl Guarded {
         command
     }
 
-    /// Runs it, with a text on its standard input.
+    /// Runs a command as `user`, with `input` on stdin.
     pub fn run_as(&self, user: (&str, &str), words: &str, input: &str) -> Ran {
         feed(&mut self.as_user(user, words), input)
     }
 
-    /// The lines of the audit trail so far.
+    /// Returns the events in the audit log so far.
     pub fn trail(&self) -> Vec<Value> {
         let text = fs::read_to_string(self.path("audit.json")).unwrap();
-        // The last may be under way.
+        // The last line may be incomplete.
         let whole = text.rfind('\n').map_or("", |end| &text[..end]);
         whole.lines().map(|line| serde_json::from_str(line).unwrap_or_else(|e| panic!("{e} in {line}"))).collect()
     }
 
-    /// Lines of the trail that have these fields, once there is one.
+    /// Waits for an audit event with these fields, and returns all events that match.
     pub fn told(&self, fields: &[(&str, &str)]) -> Vec<Value> {
         let has = |line: &Value| fields.iter().all(|(name, value)| line[*name] == **value);
         let found = || self.trail().into_iter().filter(has).collect::<Vec<_>>();
@@ -123,7 +123,7 @@ impl Guarded {
         found()
     }
 
-    /// SIGTERM, and the end that follows.
+    /// Sends SIGTERM and asserts that the node shuts down cleanly.
     pub fn stop(&mut self) {
         signal_term(self.pid());
         let ended = wait_for_exit(&mut self.child);

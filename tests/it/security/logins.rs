@@ -1,5 +1,5 @@
-//! Logins at a listener: real clients by every mechanism, delegation tokens, what is said word by word beside Apache Kafka,
-//! and what is no login at all.
+//! SASL authentication on a listener: real clients with every mechanism, delegation tokens, a comparison of each
+//! exchange with Apache Kafka, and malformed input.
 
 mod conversations;
 mod server;
@@ -27,7 +27,7 @@ use crate::support::mutation::{Dice, fuzz_rounds, mutate};
 const SHA256: ScramMechanism = ScramMechanism::Sha256;
 
 #[test]
-fn clients_log_in_by_every_mechanism_and_not_with_a_wrong_password() {
+fn clients_authenticate_with_every_mechanism_and_wrong_passwords_fail() {
     let server = Server::logbus();
     let bearer = "security.protocol=SASL_PLAINTEXT\nsasl.mechanism=OAUTHBEARER\nsasl.jaas.config=\
                   org.apache.kafka.common.security.oauthbearer.OAuthBearerLoginModule required \
@@ -50,18 +50,18 @@ fn clients_log_in_by_every_mechanism_and_not_with_a_wrong_password() {
             Some(text) => assert!(ran.code != 0 && ran.err.contains(&text), "{properties}{}{}", ran.out, ran.err),
         }
     }
-    // Each is one line of the log, and no password is in it.
-    let log = server.log_with("login refused: there is no such user");
+    // Each failure logs one line, which contains no password.
+    let log = server.log_with("authentication failed: unknown user");
     assert!(log.contains("mechanism=\"PLAIN\" user=\"alice\""), "{log}");
-    assert_eq!(log.matches("login refused").count(), 5, "{log}");
+    assert_eq!(log.matches("authentication failed: ").count(), 5, "{log}");
     assert!(!log.contains("guessed") && !log.contains("eve") && !log.contains("-secret"), "{log}");
 }
 
 #[test]
-fn python_clients_log_in() {
+fn python_clients_authenticate() {
     let venv = repository().join(".cache/venv");
     if !venv.join("wanted").exists() {
-        skip("python_clients_log_in", "no Python clients");
+        skip("python_clients_authenticate", "no Python clients");
         return;
     }
     let server = Server::logbus();
@@ -72,7 +72,7 @@ fn python_clients_log_in() {
         ("SCRAM-SHA-256", "carol", "carol-secret"),
         ("SCRAM-SHA-512", "dan", "dan,=secret"),
     ] {
-        // kafka-python tries a wrong password again for half a minute.
+        // kafka-python retries a wrong password for half a minute.
         let tries = [
             ("confluent-kafka", password, "read what was written\n"),
             ("confluent-kafka", "wrong", "refused\n"),
@@ -88,8 +88,8 @@ fn python_clients_log_in() {
 }
 
 #[test]
-fn kafkas_own_tools_log_in_and_make_tokens_by_which_others_do() {
-    let Some(class_path) = class_path("kafkas_own_tools_log_in") else { return };
+fn apache_kafka_tools_authenticate_and_create_usable_delegation_tokens() {
+    let Some(class_path) = class_path("apache_kafka_tools_authenticate") else { return };
     let server = Server::logbus();
     server.admin("topics create clicks");
     let tool = |class: &str, words: &[&str], properties: &str| {
@@ -116,7 +116,7 @@ fn kafkas_own_tools_log_in_and_make_tokens_by_which_others_do() {
 }
 
 #[test]
-fn users_of_the_first_format_log_in_from_the_first_start_and_changes_hold_at_once() {
+fn scram_users_from_format_work_at_first_start_and_changes_apply_at_once() {
     let server = Server::formatted(&["SCRAM-SHA-256=[name=carol,password=first]"]);
     let lists =
         |password: &str| server.as_user(&["topics", "list"], &login("SCRAM-SHA-256", "carol", password)).code == 0;
@@ -129,7 +129,7 @@ fn users_of_the_first_format_log_in_from_the_first_start_and_changes_hold_at_onc
 }
 
 #[test]
-fn passwords_in_the_settings_are_replaced_while_the_broker_runs() {
+fn plain_passwords_can_be_changed_dynamically() {
     let server = Server::logbus();
     let set = |value: &str| {
         let name = "listener.name.sasl_plaintext.plain.sasl.jaas.config".to_owned();
@@ -143,12 +143,14 @@ fn passwords_in_the_settings_are_replaced_while_the_broker_runs() {
     assert_eq!(set("org.apache.kafka.common.security.plain.PlainLoginModule required user_alice=\"new\";"), 0);
     assert!(wait_until(|| lets_in("new")) && !lets_in("alice-secret"));
     assert_eq!(set("what is this"), 0);
-    // What held before goes on to hold.
-    assert!(wait_until(|| lets_in("new") && server.log().contains("sasl.jaas.config cannot be read")));
+    // The previous config stays in effect.
+    assert!(wait_until(
+        || lets_in("new") && server.log().contains("cannot parse listener.name.sasl_plaintext.plain.sasl.jaas.config")
+    ));
 }
 
 #[test]
-fn a_token_lets_its_owner_in_until_it_ends_and_makes_no_other() {
+fn a_delegation_token_authenticates_until_it_expires_and_cannot_create_tokens() {
     let server = Server::logbus();
     let mut alice = Wire::to(server.sasl_port);
     assert_eq!(alice.plain("alice", "alice-secret").error_code, 0);
@@ -165,10 +167,10 @@ fn a_token_lets_its_owner_in_until_it_ends_and_makes_no_other() {
     let allowed = ErrorCode::DelegationTokenRequestNotAllowed.code();
     assert_eq!(line.ask(&CreateDelegationTokenRequest::default(), 3).unwrap().error_code, allowed);
     assert_eq!(line.ask(&DescribeDelegationTokenRequest::default(), 3).unwrap().error_code, allowed);
-    assert!(line.ask(&ListGroupsRequest::default(), 4).is_some(), "the rest is served");
+    assert!(line.ask(&ListGroupsRequest::default(), 4).is_some(), "other requests must be served");
     let refused = ErrorCode::SaslAuthenticationFailed.code();
     assert_eq!(by_token("wrong").1.error_code, refused);
-    // A token is no user, and a user no token.
+    // A token id is not valid as a user name.
     let mut line = Wire::to(server.sasl_port);
     assert_eq!(line.scram(SHA256, &token.token_id, &password, &[]).error_code, refused);
 
@@ -186,7 +188,7 @@ fn a_token_lets_its_owner_in_until_it_ends_and_makes_no_other() {
 }
 
 #[test]
-fn a_token_is_of_whoever_asks_also_where_another_node_decides() {
+fn a_forwarded_token_request_keeps_the_original_principal() {
     let [first, second] = Server::pair();
     second.admin("topics create clicks --replication-factor 2");
     let mut alice = Wire::to(second.sasl_port);
@@ -201,8 +203,8 @@ fn a_token_is_of_whoever_asks_also_where_another_node_decides() {
 }
 
 #[test]
-fn every_conversation_goes_as_with_apache_kafka() {
-    let Some(kafka) = Server::apache("every_conversation_goes_as_with_apache_kafka") else { return };
+fn every_sasl_exchange_matches_apache_kafka() {
+    let Some(kafka) = Server::apache("every_sasl_exchange_matches_apache_kafka") else { return };
     let logbus = Server::logbus();
     let (expected, said) = (conversations(&kafka), conversations(&logbus));
     let differ: Vec<String> = std::iter::zip(&expected, &said)
@@ -213,7 +215,7 @@ fn every_conversation_goes_as_with_apache_kafka() {
 }
 
 #[test]
-fn what_is_no_login_ends_the_connection_and_costs_nothing() {
+fn malformed_sasl_messages_do_not_harm_the_broker() {
     let server = Server::logbus();
     let mut dice = Dice(17);
     let frame = |key: ApiKey, version: i16, body: &[u8]| {
@@ -243,10 +245,10 @@ fn what_is_no_login_ends_the_connection_and_costs_nothing() {
         }
     }
     assert!(has_live_broker(server.plain_port));
-    assert!(!server.log_with("login refused").contains("panicked"));
+    assert!(!server.log_with("authentication failed: ").contains("panicked"));
     assert_eq!(
         Wire::to(server.sasl_port).plain("alice", "alice-secret").error_code,
         0,
-        "who is somebody still gets in"
+        "a valid user must still be able to authenticate"
     );
 }

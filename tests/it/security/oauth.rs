@@ -1,4 +1,4 @@
-//! Tokens of identity providers, keys of AWS, and the names that proxies route by.
+//! OAuth tokens from identity providers, AWS credentials, and SNI.
 
 mod aws;
 mod judged;

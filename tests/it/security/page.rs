@@ -1,4 +1,4 @@
-//! docs/security.md, typed as it stands there: from a broker that takes everybody to TLS, logins and access control lists.
+//! Runs the commands in docs/security.md verbatim, from an open broker to TLS, SASL and ACLs.
 
 use std::fs;
 use std::io::{BufRead as _, BufReader};
@@ -7,15 +7,15 @@ use std::process::{Child, Command, Stdio};
 
 use crate::support::harness::{Ran, free_port, logbus_bin, ran, repository, skip};
 
-/// The blocks of a language below a heading, in order.
+/// Returns the code blocks in `language` below `heading`, in order.
 pub(super) fn blocks(page: &str, heading: &str, language: &str) -> Vec<String> {
-    let (_, below) = page.split_once(heading).expect("the heading is there");
+    let (_, below) = page.split_once(heading).expect("the page has the heading");
     let below = below.split_once("\n## ").map_or(below, |(section, _)| section);
     let opening = format!("```{language}\n");
     below.split(&opening).skip(1).map(|rest| rest.split_once("```").unwrap().0.to_owned()).collect()
 }
 
-/// A broker as the page starts it; it ends with the test.
+/// A broker that was started as the page describes. Dropping it kills the process.
 struct Running(Child);
 
 impl Running {
@@ -38,10 +38,10 @@ impl Drop for Running {
 }
 
 #[test]
-fn the_page_brings_a_new_user_from_plaintext_to_logins_and_rights() {
+fn the_security_guide_leads_from_plaintext_to_sasl_ssl_and_acls() {
     for tool in ["openssl", "curl", "jq"] {
         if Command::new(tool).arg("--help").stdout(Stdio::null()).stderr(Stdio::null()).status().is_err() {
-            return skip("the page of security", &format!("no {tool}"));
+            return skip("the security guide", &format!("no {tool}"));
         }
     }
     let page = fs::read_to_string(repository().join("docs/security.md")).unwrap();

@@ -29,7 +29,7 @@ fn run(words: &str, env: &[(&str, &str)]) -> Ran {
     feed(logbus(words.split(' ')).envs(env.iter().copied()), "")
 }
 
-/// Sets dynamic configs of broker 1, and returns the error message if that is refused.
+/// Sets dynamic configs of broker 1, and returns the error message if the broker rejects them.
 fn set_dynamic(broker: &Guarded, settings: &str) -> Option<String> {
     let config = |line: &str| {
         let (name, value) = line.split_once('=').unwrap();

@@ -1,4 +1,4 @@
-//! What is refused as Apache Kafka refuses it: TLS settings that cannot be used, and brokers that nobody knows.
+//! Requests that logbus rejects as Apache Kafka does: unusable TLS configs, and requests from unregistered brokers.
 
 use std::path::Path;
 
@@ -16,14 +16,14 @@ use crate::support::apache_kafka::ApacheKafka;
 use crate::support::harness::free_port;
 use crate::support::tls_front::fixture;
 
-/// The port of the controller that a file of settings names.
+/// Returns the controller port in a properties file.
 fn controller_port(properties: &Path) -> u16 {
     let text = std::fs::read_to_string(properties).unwrap();
     let servers = text.lines().find_map(|line| line.strip_prefix("controller.quorum.bootstrap.servers=")).unwrap();
     servers.rsplit(':').next().unwrap().parse().unwrap()
 }
 
-/// What a controller answers to a broker that it does not know.
+/// Returns a controller's error codes for requests from an unregistered broker.
 fn to_a_stranger(port: u16) -> [i16; 5] {
     let (broker_id, broker_epoch) = (99, 5);
     let mut line = Wire::to(port);
@@ -41,7 +41,7 @@ fn to_a_stranger(port: u16) -> [i16; 5] {
     ]
 }
 
-/// What a node answers to changes of the stores of its listener `SSL`.
+/// Returns a node's responses to changes of the keystore and truststore of its `SSL` listener.
 fn to_other_stores(port: u16) -> Vec<(String, i16, String)> {
     let set = |pairs: &[(&str, &str)]| {
         let config = |(name, value): &(&str, &str)| AlterableConfig {
@@ -66,15 +66,15 @@ fn to_other_stores(port: u16) -> Vec<(String, i16, String)> {
 }
 
 #[test]
-fn unknown_brokers_and_stores_that_cannot_be_used_are_refused_as_apache_kafka_does() {
+fn unknown_brokers_and_unusable_keystores_are_rejected_like_apache_kafka() {
     let logbus = Guarded::start(&[], &[]);
     let (strangers, stores) =
         (to_a_stranger(controller_port(&logbus.path("server.properties"))), to_other_stores(logbus.plain));
-    // What is refused changes nothing, and the last is no change.
+    // A rejected change has no effect, and the last request sets the current values again.
     assert_eq!(stores.iter().map(|(_, code, _)| *code).collect::<Vec<_>>(), [42, 42, 42, 42, 0], "{stores:#?}");
     assert!(stores[0].2.contains("/nowhere/broker.p12: no such file"), "{stores:#?}");
 
-    let test = "unknown_brokers_and_stores_that_cannot_be_used_are_refused_as_apache_kafka_does";
+    let test = "unknown_brokers_and_unusable_keystores_are_rejected_like_apache_kafka";
     let ssl = free_port();
     let listeners = format!("PLAINTEXT://127.0.0.1:{{port}},SSL://127.0.0.1:{ssl}");
     let lines = [

@@ -1,5 +1,5 @@
-//! "Change a running cluster" of docs/security.md, as it stands there: three nodes go from plaintext to SASL_SSL and to
-//! certificates of another authority, while a producer and a consumer miss nothing.
+//! Follows "Change a running cluster" in docs/security.md verbatim. Three nodes move from plaintext to SASL_SSL and
+//! then to certificates from another CA, while a producer and a consumer lose no records.
 
 use std::fs;
 use std::io::{BufRead as _, BufReader, Write as _};
@@ -13,11 +13,11 @@ use crate::support::node::Node;
 const SECTION: &str = "## Change a running cluster";
 const TOPIC: &str = "orders";
 
-/// An authority, and the directory for what it signs.
+/// A certificate authority, stored in a directory with the certificates that it signs.
 struct Authority(PathBuf);
 
 impl Authority {
-    /// Makes one with `ca.pem`, `key.pem` and `cert.pem` for `localhost`.
+    /// Creates `ca.pem`, and `key.pem` and `cert.pem` for `localhost`.
     fn new(at: &Path, name: &str) -> Authority {
         let own = at.join(name);
         fs::create_dir(&own).unwrap();
@@ -40,16 +40,16 @@ impl Authority {
     }
 }
 
-/// Ports of the page's listeners, in their order.
+/// The listener ports in the guide, in order.
 const PORTS: [&str; 4] = ["9092", "9093", "9094", "9095"];
-/// What the nodes begin with.
+/// The initial config of the nodes.
 const BEFORE: &str = "listeners=PLAINTEXT://k1:9092,CONTROLLER://k1:9094\ncontroller.listener.names=CONTROLLER\n\
                       controller.quorum.bootstrap.servers=k1:9094,k2:9094,k3:9094\n";
 
-/// Three nodes, each with ports of its own for the page's, and a directory for the page's `/etc/logbus`.
+/// Three nodes. Each has its own ports in place of the guide's, and its own directory in place of `/etc/logbus`.
 struct Cluster {
     files: tempfile::TempDir,
-    /// By node, in the order of [`PORTS`].
+    /// The ports of each node, in the order of [`PORTS`].
     ports: [[u16; 4]; 3],
     nodes: Vec<Node>,
 }
@@ -74,18 +74,18 @@ impl Cluster {
         cluster
     }
 
-    /// One of the page's ports on every node.
+    /// Returns each node's replacement for one of the guide's ports.
     fn all(&self, port: usize) -> [u16; 3] {
         self.ports.map(|own| own[port])
     }
 
-    /// What stands for `/etc/logbus` on a node.
+    /// Returns a node's replacement for `/etc/logbus`.
     fn directory(&self, at: usize) -> PathBuf {
         self.files.path().join(format!("etc-{}", at + 1))
     }
 
-    /// Blocks of the page as the settings of a node, the last value of each counting. `k1` is the node itself, but where
-    /// all are named.
+    /// Builds a node's config from code blocks of the guide. The last value of a key wins. `k1` means the node itself,
+    /// except in lines that list all nodes.
     fn settings(&self, at: usize, blocks: &[&str]) -> String {
         let own = |line: &str| {
             let mut line = line.replace("/etc/logbus", &self.directory(at).display().to_string());
@@ -106,12 +106,13 @@ impl Cluster {
         )
     }
 
-    /// Runs a command by the plain listener of a node, while there is one.
+    /// Runs a command against a node's plaintext listener, while that exists.
     fn run(&self, words: &str, at: usize) -> Ran {
         ran(logbus(words.split(' ')).args(["-b", &format!("localhost:{}", self.ports[at][0])]).output().unwrap())
     }
 
-    /// Restarts each node with these blocks, as the page says; `client` reaches the others.
+    /// Restarts each node with the config in `blocks`, as the guide describes. `client` has the connection options for
+    /// each node.
     fn go_round(&mut self, blocks: &[&str], client: &[String; 3]) {
         for at in 0..3 {
             let other = client[(at + 1) % 3].split(' ');
@@ -127,7 +128,7 @@ impl Cluster {
     }
 }
 
-/// A client that goes on until it is told otherwise.
+/// A producer or consumer that runs until it is stopped.
 struct Steady {
     child: Child,
     input: Option<ChildStdin>,
@@ -143,18 +144,18 @@ impl Steady {
         BufReader::new(child.stdout.take().unwrap()).read_line(&mut line).unwrap();
         let input = child.stdin.take();
         let steady = Steady { child, input };
-        assert_eq!(line, "running\n", "the {what}r ended");
+        assert_eq!(line, "running\n", "the {what}r exited");
         steady
     }
 
-    /// Ends it, a consumer after it has read so many.
+    /// Stops the client. A consumer first reads `after` records.
     fn stop(mut self, after: Option<&str>) {
         let mut input = self.input.take().unwrap();
         if let Some(count) = after {
             writeln!(input, "{}", count.trim()).unwrap();
         }
         drop(input);
-        assert!(self.child.wait().unwrap().success(), "what it complains of stands above");
+        assert!(self.child.wait().unwrap().success(), "the client failed; see its output above");
     }
 
     fn is_well(&mut self) -> bool {
@@ -170,8 +171,8 @@ impl Drop for Steady {
 }
 
 #[test]
-fn a_cluster_goes_from_plaintext_to_sasl_ssl_and_to_another_authority_under_load() {
-    let test = "a_cluster_goes_from_plaintext_to_sasl_ssl_and_to_another_authority_under_load";
+fn a_cluster_moves_from_plaintext_to_sasl_ssl_and_to_a_new_ca_under_load() {
+    let test = "a_cluster_moves_from_plaintext_to_sasl_ssl_and_to_a_new_ca_under_load";
     if !repository().join(".cache/venv/bin/python").exists() {
         return skip(test, "no Python clients");
     }
@@ -180,7 +181,7 @@ fn a_cluster_goes_from_plaintext_to_sasl_ssl_and_to_another_authority_under_load
     }
     let page = fs::read_to_string(repository().join("docs/security.md")).unwrap();
     let (steps, scripts) = (blocks(&page, SECTION, "properties"), blocks(&page, SECTION, "sh"));
-    let [second_listener, among_nodes, alone] = &steps[..] else { panic!("three steps: {steps:?}") };
+    let [second_listener, among_nodes, alone] = &steps[..] else { panic!("expected three steps: {steps:?}") };
     let files = tempfile::tempdir().unwrap();
     let [old, new] = ["old", "new"].map(|name| Authority::new(files.path(), name));
     let mut cluster = Cluster::start(files);
@@ -206,11 +207,11 @@ fn a_cluster_goes_from_plaintext_to_sasl_ssl_and_to_another_authority_under_load
     };
     let mut clients = start(&plain, &[]);
 
-    // 1. A second listener.
+    // 1. Add a second listener.
     cluster.go_round(&[BEFORE, second_listener], &by_plain);
     assert!(clients.iter_mut().all(Steady::is_well));
 
-    // 2. Clients move, then the nodes.
+    // 2. Move the clients to it, then the nodes.
     let trust = state.path().join("ca.pem");
     fs::copy(old.file("ca.pem"), &trust).unwrap();
     let login = |trust: &Path| {
@@ -227,7 +228,7 @@ fn a_cluster_goes_from_plaintext_to_sasl_ssl_and_to_another_authority_under_load
     cluster.go_round(&[BEFORE, second_listener, among_nodes], &by_plain);
     assert!(clients.iter_mut().all(Steady::is_well));
 
-    // 3. The old listener goes.
+    // 3. Remove the old listener.
     let properties = state.path().join("admin.properties");
     let module =
         "org.apache.kafka.common.security.scram.ScramLoginModule required username=admin password=admin-secret;";
@@ -240,9 +241,12 @@ fn a_cluster_goes_from_plaintext_to_sasl_ssl_and_to_another_authority_under_load
     let by_secure = cluster.all(1).map(|port| format!("-b localhost:{port} --command-config {}", properties.display()));
     cluster.go_round(&[BEFORE, second_listener, among_nodes, alone], &by_secure);
     assert!(clients.iter_mut().all(Steady::is_well));
-    assert!((0..3).all(|at| cluster.run("topics list --timeout 5s", at).code == 3), "nobody listens in plaintext");
+    assert!(
+        (0..3).all(|at| cluster.run("topics list --timeout 5s", at).code == 3),
+        "no node may still listen in plaintext"
+    );
 
-    // Another authority: clients trust both before a node shows the first certificate of the new one.
+    // Switch to a new CA. The clients must trust both CAs before any node presents a certificate from the new one.
     let both = ["old", "new"].map(|name| {
         let authority = if name == "old" { &old } else { &new };
         fs::read_to_string(authority.file("ca.pem")).unwrap()
@@ -266,14 +270,15 @@ fn a_cluster_goes_from_plaintext_to_sasl_ssl_and_to_another_authority_under_load
             let done = ran(Command::new("sh").args(["-euc", &line]).current_dir(state.path()).output().unwrap());
             assert_eq!(done.code, 0, "{line}\n{}", done.err);
         }
-        // A node tells what each of its two listeners took; what it trusts where it connects itself it takes at the same look.
-        let taken = "new connections get the new TLS settings";
+        // A node logs the reload for each of its two listeners. The same poll reloads the truststore for its outgoing
+        // connections.
+        let taken = "reloaded the TLS config; new connections will use it";
         for node in &cluster.nodes {
             assert!(wait_until(|| node.log().matches(taken).count() >= 2 * (number + 1)), "{}", node.log());
         }
     }
     assert!(clients.iter_mut().all(Steady::is_well));
-    // Every connection is a new one, and whoever trusts the new authority alone gets in.
+    // The restart renews every connection, so a client that trusts only the new CA must be able to connect.
     fs::copy(new.file("ca.pem"), &trust).unwrap();
     cluster.go_round(&[BEFORE, second_listener, among_nodes, alone], &by_secure);
 
@@ -282,7 +287,7 @@ fn a_cluster_goes_from_plaintext_to_sasl_ssl_and_to_another_authority_under_load
     let count = fs::read_to_string(state.path().join("produce")).unwrap();
     consumer.stop(Some(&count));
 
-    // The consumer has seen each number in its place; and nothing more is there than was written.
+    // The consumer has verified the order of the records. The log must also contain no extra records.
     let ends = logbus(["offsets", "get", TOPIC, "-o", "csv", "--columns", "offset", "--no-headers"])
         .args(by_secure[0].split(' '))
         .output();

@@ -1,5 +1,5 @@
-//! Secrets stay where they belong: neither logs nor errors, settings as they are described, metrics or lists of processes
-//! show one, however much a node is made to say.
+//! Secrets never appear in logs, errors, described configs, metrics or process listings, even at the most verbose log
+//! level.
 
 use std::fs;
 
@@ -15,7 +15,7 @@ use super::logins::wire::Wire;
 use crate::support::harness::{feed, logbus, wait_until};
 use crate::support::http::ask;
 
-/// What the settings hold, beside the passwords of users.
+/// Secrets in the static config, in addition to the users' passwords.
 const SETTINGS: [(&str, &str); 4] = [
     ("delegation.token.secret.key", "signs-all-tokens"),
     ("sasl.oauthbearer.client.credentials.client.secret", "known-to-the-provider"),
@@ -23,7 +23,7 @@ const SETTINGS: [(&str, &str); 4] = [
     ("my.plugin.key", "of-some-plugin"),
 ];
 
-/// Settings that are changed while the node runs: good ones, and some that cannot be read.
+/// Dynamic config changes, some valid and some not: name, value, and the secret in the value.
 const CHANGED: [(&str, &str, &str); 4] = [
     (
         "listener.name.sasl_plaintext.plain.sasl.jaas.config",
@@ -37,7 +37,7 @@ const CHANGED: [(&str, &str, &str); 4] = [
 ];
 
 #[test]
-fn nothing_that_a_node_says_holds_a_secret() {
+fn no_output_of_a_node_contains_a_secret() {
     let lines: Vec<String> = SETTINGS.iter().map(|(name, value)| format!("{name}={value}")).collect();
     let lines: Vec<&str> = lines.iter().map(String::as_str).collect();
     let node = Guarded::start(&lines, &[("LOGBUS_LOG", "trace")]);
@@ -46,7 +46,7 @@ fn nothing_that_a_node_says_holds_a_secret() {
     secrets.extend(["changeit", ADMIN.1, ALICE.1, "carols-own", "guessed-wrong"].map(str::to_owned));
     let mut said = Vec::new();
 
-    // Users of every kind come, with good passwords and with others.
+    // Authenticate with every mechanism, with both right and wrong passwords.
     let plain = format!("127.0.0.1:{}", node.plain);
     let carol = feed(&mut logbus(["users", "set-scram", "carol", "-m", "sha-256", "-b", &plain]), "carols-own");
     assert_eq!(carol.code, 0, "{}{}", carol.out, carol.err);
@@ -77,7 +77,7 @@ fn nothing_that_a_node_says_holds_a_secret() {
     }
     secrets.push(bearer);
 
-    // Settings change, and some of them cannot be used.
+    // Change configs dynamically, including some invalid values.
     let mut admin = Wire::to(node.plain);
     for (name, value, _) in CHANGED {
         let config = AlterableConfig { name: name.to_owned(), config_operation: 0, value: Some(value.to_owned()) };
@@ -87,7 +87,7 @@ fn nothing_that_a_node_says_holds_a_secret() {
     }
     assert!(wait_until(|| Wire::to(node.sasl).plain("dave", "dave-comes-later").error_code == 0));
 
-    // All that can be asked for.
+    // Collect everything that a client can request.
     for name in ["1", ""] {
         let resource =
             DescribeConfigsResource { resource_type: 4, resource_name: name.to_owned(), configuration_keys: None };
@@ -109,12 +109,12 @@ fn nothing_that_a_node_says_holds_a_secret() {
     for file in ["cmdline", "environ"] {
         said.push(String::from_utf8_lossy(&fs::read(format!("/proc/{}/{file}", node.pid())).unwrap()).into_owned());
     }
-    assert!(node.log().contains("DEBUG"), "the node says all that it can");
+    assert!(node.log().contains("DEBUG"), "verbose logging must be enabled");
     said.extend([node.log(), fs::read_to_string(node.path("audit.json")).unwrap()]);
 
     let mut leaks = Vec::new();
     for secret in &secrets {
-        // As text, as base64 has it, and as Rust prints bytes.
+        // Search for the plain text, its base64 encoding, and Rust's debug format for bytes.
         let bytes = format!("{:?}", secret.as_bytes());
         let forms = [secret.clone(), base64_encode(secret.as_bytes()), bytes.trim_matches(['[', ']']).to_owned()];
         for text in &said {

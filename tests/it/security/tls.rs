@@ -1,5 +1,4 @@
-//! TLS on listeners: other people's clients, certificates on both sides, what ends a handshake, and three nodes that speak
-//! nothing else.
+//! TLS on listeners: third-party clients, mutual TLS, handshake failures, and a three-node cluster that uses only TLS.
 
 mod compat;
 mod rotation;
@@ -23,7 +22,7 @@ use crate::support::tls_front::fixture;
 
 const CLUSTER: &str = "MkU3OEVBNTcwNTJENDM2Qg";
 
-/// A broker process with a file of settings.
+/// A broker process with its own config file.
 struct Node {
     home: tempfile::TempDir,
     child: Option<Child>,
@@ -31,7 +30,7 @@ struct Node {
 }
 
 impl Node {
-    /// Formats a directory for these settings, and starts on it.
+    /// Formats a log directory for this config and starts the broker.
     fn start(settings: &str) -> Node {
         let mut node = Node { home: tempfile::tempdir().unwrap(), child: None, log: Arc::default() };
         let data = node.home.path().join("data");
@@ -90,7 +89,8 @@ impl Drop for Node {
     }
 }
 
-/// The settings of a lone node with these listeners, in order; ports in the place of `{0}`, `{1}`, …
+/// Returns the config of a single node with these listeners (name, protocol and port). The first is the inter-broker
+/// listener.
 fn lone(listeners: &[(&str, &str, u16)], more: &str) -> String {
     let controller = free_port();
     let at: Vec<String> = listeners.iter().map(|(name, _, port)| format!("{name}://localhost:{port}")).collect();
@@ -113,13 +113,13 @@ fn store(prefix: &str, role: &str, file: &str) -> String {
     format!("{prefix}ssl.{role}.location={path}\n{prefix}ssl.{role}.type={kind}\n{password}")
 }
 
-/// A client that believes the authority of the fixtures, and may show a certificate.
+/// Returns the config of a client that trusts the fixtures' CA and optionally presents a certificate.
 fn client(certificate: Option<&str>) -> String {
     let own = certificate.map(|file| store("", "keystore", file)).unwrap_or_default();
     format!("security.protocol=SSL\n{}{own}", store("", "truststore", "ca.pem"))
 }
 
-/// Runs a tool of the product against `localhost`.
+/// Runs a logbus command against `localhost`.
 fn tool(words: &str, port: u16, properties: &str) -> Ran {
     ran(with_properties(words, port, properties).0.output().unwrap())
 }
@@ -138,9 +138,9 @@ fn done(words: &str, port: u16, properties: &str) -> String {
     ran.out
 }
 
-/// Waits until a node answers.
+/// Waits until a node responds.
 fn wait_for(port: u16, properties: &str) {
-    assert!(wait_until(|| tool("topics list --timeout 5s", port, properties).code == 0), "no answer on {port}");
+    assert!(wait_until(|| tool("topics list --timeout 5s", port, properties).code == 0), "no response on port {port}");
 }
 
 fn produce(topic: &str, lines: &str, port: u16, properties: &str) {
@@ -153,7 +153,7 @@ fn consume(topic: &str, count: usize, port: u16, properties: &str) -> String {
     done(&format!("consume {topic} --from-beginning -n {count} --format {{value}}\\n"), port, properties)
 }
 
-/// librdkafka's names for a client of the fixtures.
+/// Returns the librdkafka config of a client that uses the fixtures.
 fn rdkafka(certificate: bool) -> Vec<(&'static str, String)> {
     let mut settings = vec![("security.protocol", "ssl".to_owned()), ("ssl.ca.location", fixture("ca.pem"))];
     if certificate {
@@ -258,7 +258,7 @@ fn every_client_reads_what_it_wrote_with_and_without_a_certificate() {
     }
 }
 
-/// What a server answers to some bytes until it hangs up; it must do so.
+/// Sends `bytes` and returns everything that the server sends back. The server must close the connection.
 fn answer_to(port: u16, bytes: &[u8]) -> Vec<u8> {
     let mut socket = TcpStream::connect(("localhost", port)).unwrap();
     socket.set_read_timeout(Some(PATIENCE)).unwrap();
@@ -267,13 +267,13 @@ fn answer_to(port: u16, bytes: &[u8]) -> Vec<u8> {
     match socket.read_to_end(&mut answer) {
         Ok(_) => answer,
         Err(e) if e.kind() == std::io::ErrorKind::ConnectionReset => answer,
-        Err(e) => panic!("the broker does not hang up: {e}"),
+        Err(e) => panic!("the broker did not close the connection: {e}"),
     }
 }
 
 #[test]
-fn what_does_not_fit_ends_the_handshake_with_a_reason_on_both_sides() {
-    let test = "what_does_not_fit_ends_the_handshake_with_a_reason_on_both_sides";
+fn handshake_failures_are_explained_on_both_sides() {
+    let test = "handshake_failures_are_explained_on_both_sides";
     let [ssl, mutual, expired, plain] = [(); 4].map(|()| free_port());
     let names =
         [("SSL", "SSL", ssl), ("MUTUAL", "SSL", mutual), ("OLD", "SSL", expired), ("PLAIN", "PLAINTEXT", plain)];
@@ -288,38 +288,40 @@ fn what_does_not_fit_ends_the_handshake_with_a_reason_on_both_sides() {
         assert!(ran.code != 0 && ran.err.contains(said), "{port}: {}\n{}{}", ran.code, ran.out, ran.err);
     };
     refused(expired, &good, "expired at");
-    refused(mutual, &good, "the broker refused: certificate required");
-    node.says("the client has shown no certificate, and ssl.client.auth=required");
-    refused(ssl, "", "the listener speaks TLS");
-    node.says("the client does not speak TLS: this listener is for security.protocol=SSL or SASL_SSL");
-    refused(plain, &good, "the listener does not speak TLS");
-    node.says("the client speaks TLS, and this listener does not");
+    refused(mutual, &good, "the broker sent the TLS alert \"certificate required\"");
+    node.says("the client presented no certificate, but ssl.client.auth=required");
+    refused(ssl, "", "the listener requires TLS");
+    node.says("the client is not using TLS; this listener requires security.protocol=SSL or SASL_SSL");
+    refused(plain, &good, "the listener does not use TLS");
+    node.says("the client started a TLS handshake on a listener without TLS");
 
-    // Apart from clients: what anybody may send.
-    assert!(answer_to(ssl, b"GET / HTTP/1.1\r\n\r\n").starts_with(&[0x15, 3]), "an alert");
+    // Input that does not come from a Kafka client.
+    assert!(answer_to(ssl, b"GET / HTTP/1.1\r\n\r\n").starts_with(&[0x15, 3]), "expected a TLS alert");
     answer_to(ssl, &[0x16, 3, 1, 0xff, 0xff, 1, 2, 3]);
     answer_to(ssl, &[0x16, 3, 3, 0, 5, 1, 0, 0, 1, 0]);
     answer_to(ssl, &[0x17, 3, 3, 0, 1, 0]);
 
     if let Some(authority) = Authority::new(test) {
-        // Neither side believes who signed the other's certificate.
+        // Each side in turn does not trust the CA of the other's certificate.
         let stranger = authority.sign("stranger", "client", 30);
         let strange = format!("{}{}", client(None), store("", "keystore", &stranger));
-        refused(mutual, &strange, "the broker refused: ");
-        node.says("the client's certificate is not good");
+        refused(mutual, &strange, "the broker sent the TLS alert ");
+        node.says("the client certificate is invalid");
         let wrong_roots = format!("security.protocol=SSL\n{}", store("", "truststore", &authority.path("ca.pem")));
-        refused(ssl, &wrong_roots, "is not signed by anybody who is trusted");
-        node.says("the client broke it off: ");
+        refused(ssl, &wrong_roots, "is not signed by a trusted CA");
+        node.says("the client aborted the handshake: ");
         let old = ["s_client", "-connect", &format!("localhost:{ssl}"), "-tls1", "-cipher", "DEFAULT@SECLEVEL=0"];
         let outcome = feed(Command::new("openssl").args(old), "");
         assert!(outcome.code != 0 && outcome.err.contains("alert"), "{outcome:?}");
-        node.says("the client offers nothing that ssl.enabled.protocols and ssl.cipher.suites allow");
+        node.says(
+            "the client offered no protocol or cipher suite allowed by ssl.enabled.protocols and ssl.cipher.suites",
+        );
     }
     done("topics list", ssl, &good);
 }
 
 #[test]
-fn three_nodes_that_speak_nothing_but_tls_elect_replicate_and_serve() {
+fn a_tls_only_cluster_elects_replicates_and_serves() {
     let ports: Vec<(u16, u16)> = (0..3).map(|_| (free_port(), free_port())).collect();
     let voters: Vec<String> =
         ports.iter().enumerate().map(|(at, (_, port))| format!("{}@127.0.0.1:{port}", at + 1)).collect();
@@ -352,7 +354,7 @@ fn three_nodes_that_speak_nothing_but_tls_elect_replicate_and_serve() {
     produce("t", &lines(0, 1000), port(1), &own);
     assert_eq!(consume("t", 1000, port(2), &own), lines(0, 1000));
 
-    // Whoever leads: two of three go on, and the third catches up.
+    // Whichever node was the leader, the other two continue, and the killed node catches up after its restart.
     nodes[0].kill();
     assert!(wait_until(|| tool("topics describe t --timeout 5s", port(1), &own).code == 0));
     produce("t", &lines(1000, 2000), port(1), &own);
@@ -369,7 +371,7 @@ fn three_nodes_that_speak_nothing_but_tls_elect_replicate_and_serve() {
 }
 
 #[test]
-fn a_start_that_cannot_be_secured_names_listener_setting_and_file() {
+fn tls_errors_at_startup_name_the_listener_setting_and_file() {
     let refused = |more: &str| {
         let home = tempfile::tempdir().unwrap();
         let file = home.path().join("server.properties");
@@ -394,12 +396,12 @@ fn a_start_that_cannot_be_secured_names_listener_setting_and_file() {
         ),
         (
             format!("{key}ssl.client.auth=required\n"),
-            vec!["listener INSIDE: ssl.client.auth=required needs ssl.truststore"],
+            vec!["listener INSIDE: ssl.client.auth=required requires ssl.truststore"],
         ),
         (
-            // It would trust none of the other nodes: they have certificates of the same authority as its own.
+            // The node would not trust the other nodes, whose certificates come from the same CA as its own.
             key + &store("", "truststore", "/etc/ssl/certs/ca-certificates.crt").replace("PKCS12", "PEM"),
-            vec!["listener INSIDE, as brokers are to be reached by it", "is not signed by anybody who is trusted"],
+            vec!["listener INSIDE, used for connections to brokers", "is not signed by a trusted CA"],
         ),
     ] {
         if settings.contains("/etc/ssl") && !Path::new("/etc/ssl/certs/ca-certificates.crt").exists() {

@@ -1,4 +1,4 @@
-//! Tools that give rights, and clients that have them or lack one.
+//! The tools that manage ACLs, and clients with and without the ACLs that they need.
 
 use std::process::{Command, Stdio};
 
@@ -15,7 +15,7 @@ use crate::support::apache_kafka::{ApacheKafka, class_path, java};
 use crate::support::harness::{Broker, Ran, feed, logbus, ran, wait_until};
 use crate::support::local_cluster::LocalCluster;
 
-/// Runs a command of the toolbox on a broker.
+/// Runs a logbus command against `broker`.
 fn run(broker: &Broker, words: &str) -> Ran {
     ran(logbus(words.split(' ')).env("LOGBUS_BOOTSTRAP_SERVER", broker.bootstrap()).output().unwrap())
 }
@@ -27,7 +27,7 @@ fn done(broker: &Broker, words: &str) -> String {
 }
 
 #[test]
-fn rights_are_given_seen_explained_and_taken_with_both_kinds_of_tools() {
+fn acls_are_added_listed_explained_and_removed_with_native_and_kafka_named_tools() {
     let broker = Broker::with(&[AUTHORIZER, "super.users=User:ANONYMOUS"]);
     done(&broker, "acls add --topic clicks --allow User:alice --operation read,describe");
     done(&broker, "acls add --topic cl --prefixed --deny User:eve --host 10.0.0.0/8");
@@ -46,11 +46,11 @@ fn rights_are_given_seen_explained_and_taken_with_both_kinds_of_tools() {
     assert!(denied.out.starts_with("not allowed: deny User:eve All on topic cl* from 10.0.0.0/8\n"), "{}", denied.out);
     let missing = explain("--principal User:alice --operation write --topic clicks");
     assert_eq!(missing.code, 5);
-    assert!(missing.out.starts_with("not allowed: no entry allows it\n"), "{}", missing.out);
+    assert!(missing.out.starts_with("not allowed: no ACL allows the operation\n"), "{}", missing.out);
     assert_eq!(
         missing.err,
-        "error: User:alice may not write topic clicks\n\
-         hint: `logbus acls add --topic clicks --allow User:alice --operation write` allows it\n"
+        "error: User:alice is not authorized to write topic clicks\n\
+         hint: `logbus acls add --topic clicks --allow User:alice --operation write` allows the operation\n"
     );
     let told = explain("--principal User:alice --operation write --topic clicks -o json");
     let told: Value = serde_json::from_str(&told.out).unwrap();
@@ -63,9 +63,9 @@ fn rights_are_given_seen_explained_and_taken_with_both_kinds_of_tools() {
 }
 
 #[test]
-fn rights_on_an_apache_kafka_are_explained_as_well() {
+fn acls_explain_works_against_apache_kafka() {
     let settings = [AUTHORIZER, "super.users=User:ANONYMOUS"];
-    let test = "rights_on_an_apache_kafka_are_explained_as_well";
+    let test = "acls_explain_works_against_apache_kafka";
     let Some(kafka) = ApacheKafka::start_in(test, tempfile::tempdir().unwrap(), &settings) else { return };
     let run = |words: &str| ran(logbus(words.split(' ')).args(["-b", &kafka.bootstrap()]).output().unwrap());
     assert_eq!(run("acls add --topic cl --prefixed --allow User:alice --operation read").code, 0);
@@ -75,12 +75,16 @@ fn rights_on_an_apache_kafka_are_explained_as_well() {
     assert_eq!(explain("describe").out, "allowed: allow User:alice Read on topic cl*\n");
     let missing = explain("write");
     assert_eq!(missing.code, 5);
-    // Apache Kafka takes what it does not know for a secret, and its authorizer's settings are none of its own.
-    assert!(missing.out.contains("The brokers do not tell super.users: if it names User:alice, "), "{}", missing.out);
+    // Apache Kafka treats unknown configs as sensitive, and the authorizer's configs are unknown to the broker.
+    assert!(
+        missing.out.contains("The brokers do not report super.users: if it includes User:alice, "),
+        "{}",
+        missing.out
+    );
 }
 
 #[test]
-fn without_an_authorizer_there_are_no_rights_to_give() {
+fn acls_cannot_be_added_without_an_authorizer() {
     let broker = Broker::start();
     let refused = run(&broker, "acls add --topic clicks --allow User:alice");
     assert!(refused.code == 1 && refused.err.contains("No Authorizer is configured"), "{}", refused.err);
@@ -88,7 +92,7 @@ fn without_an_authorizer_there_are_no_rights_to_give() {
     assert!(explained.code == 0 && explained.out.contains("no authorizer"), "{}{}", explained.out, explained.err);
 }
 
-/// A broker whose clients at 127.0.0.1 have the rights that they are given. Whoever gives them is at another address.
+/// A broker whose clients at 127.0.0.1 have only the ACLs that the test grants. The admin client uses another address.
 struct Guarded {
     broker: Broker,
     admin: Line,
@@ -127,7 +131,7 @@ impl Guarded {
         assert!(made.results.iter().all(|result| result.error_code == 0), "{made:?}");
     }
 
-    /// Gives clients these rights, and no others.
+    /// Replaces the ACLs of the clients with `acls`.
     fn allow(&mut self, acls: &[Acl]) {
         let all = DeleteAclsFilter {
             resource_type_filter: ResourceType::Any.code(),
@@ -152,7 +156,7 @@ impl Guarded {
     }
 }
 
-/// What Kafka's documents name for who writes to the topic, and for who reads it in a group.
+/// Returns the ACLs that Kafka's documentation requires for a producer of the topic and for a consumer in a group.
 fn rights() -> Vec<Acl> {
     let named = |kind, name: &str| Pattern { kind, name: name.to_owned(), pattern: PatternType::Literal };
     let things = [named(ResourceType::Topic, "orders"), named(ResourceType::Group, "billing")];
@@ -166,7 +170,7 @@ fn rights() -> Vec<Acl> {
     acls
 }
 
-/// A producer and a consumer of one make.
+/// A producer and a consumer, either both from logbus or both from Apache Kafka.
 struct Client {
     kafka: Option<String>,
 }
@@ -204,7 +208,7 @@ impl Client {
     }
 }
 
-/// With the rights that the documents name both get through; without one of them its owner is told which is missing.
+/// Checks that both clients work with the documented ACLs, and that each missing ACL causes the matching error.
 fn check(client: &Client) {
     let mut guarded = Guarded::start();
     let bootstrap = guarded.broker.bootstrap();
@@ -226,7 +230,7 @@ fn check(client: &Client) {
     let topic = ["not authorized to access topic", "topic authorization failed"];
     let mut rest = without(ResourceType::Topic, Operation::Write);
     guarded.allow(&rest);
-    // Nobody who may write nowhere gets a producer id.
+    // A principal that cannot write to any topic gets no producer id.
     is_refused(&client.produce(&bootstrap), ["clusterauthorizationexception", "cluster authorization failed"]);
     let write = all.iter().find(|acl| acl.entry.operation == Operation::Write).unwrap();
     let pattern = Pattern { name: "invoices".to_owned(), ..write.pattern.clone() };
@@ -240,18 +244,18 @@ fn check(client: &Client) {
 }
 
 #[test]
-fn a_producer_and_a_consumer_need_what_the_documents_name_and_no_more() {
+fn logbus_clients_need_exactly_the_documented_acls() {
     check(&Client { kafka: None });
 }
 
 #[test]
-fn so_do_those_of_apache_kafka() {
-    let Some(class_path) = class_path("so_do_those_of_apache_kafka") else { return };
+fn apache_kafka_clients_need_exactly_the_documented_acls() {
+    let Some(class_path) = class_path("apache_kafka_clients_need_exactly_the_documented_acls") else { return };
     check(&Client { kafka: Some(class_path) });
 }
 
 #[test]
-fn what_was_answered_to_one_is_not_given_to_another() {
+fn a_metadata_response_is_not_reused_for_another_client() {
     let mut guarded = Guarded::start();
     let port = guarded.broker.bootstrap().rsplit_once(':').unwrap().1.parse().unwrap();
     let mut stranger = Line::new([127, 0, 0, 1].into(), port);
@@ -263,16 +267,16 @@ fn what_was_answered_to_one_is_not_given_to_another() {
 }
 
 #[test]
-fn nodes_with_an_authorizer_work_together_and_keep_the_same_entries() {
+fn acls_propagate_to_all_nodes_of_a_cluster() {
     let cluster = LocalCluster::start(3, &[AUTHORIZER, "super.users=User:ANONYMOUS"]);
     cluster.tool("topics create clicks --partitions 3 --replication-factor 3");
     cluster.wait_until_in_sync();
     for (at, server) in cluster.bootstrap().split(',').enumerate() {
         let run = |words: &str| ran(logbus(words.split(' ')).args(["-b", server]).output().unwrap());
-        // Two of the three pass it on.
+        // Two of the three nodes forward the request to the active controller.
         let added = run(&format!("acls add --topic clicks --allow User:user-{at} --operation read"));
         assert_eq!(added.code, 0, "{added:?}");
         let has_all = || run("acls list --topic clicks -o name").out.lines().count() == at + 1;
-        assert!(wait_until(has_all), "{server} does not know them");
+        assert!(wait_until(has_all), "{server} does not list all ACLs");
     }
 }

@@ -1,4 +1,4 @@
-//! A client at an address of its own, so that rules may tell it from others on this machine.
+//! A client with its own source address, so that ACLs can distinguish it from other local clients.
 
 use std::io::{Read as _, Write as _};
 use std::net::{Ipv4Addr, SocketAddr, TcpStream};
@@ -8,7 +8,7 @@ use logbus::wire::codec::{Reader, Writer};
 use logbus::wire::header::{RequestHeader, read_response_header};
 use logbus::wire::schema::{Message as _, Request};
 
-/// A connection that is made again after the server ended it.
+/// A connection that reconnects after the server closes it.
 pub struct Line {
     from: Ipv4Addr,
     port: u16,
@@ -16,12 +16,12 @@ pub struct Line {
 }
 
 impl Line {
-    /// A client at `from`, an address of the loopback network.
+    /// Creates a client that connects from `from`, a loopback address.
     pub fn new(from: Ipv4Addr, port: u16) -> Line {
         Line { from, port, stream: None }
     }
 
-    /// Sends a request and gives its answer; `None` when the server ended the connection instead.
+    /// Sends a request and returns the response, or `None` if the server closed the connection.
     pub fn ask<R: Request>(&mut self, request: &R, version: i16) -> Option<R::Response> {
         let mut stream = self.stream.take().unwrap_or_else(|| self.connect());
         let mut out = Writer::new();

@@ -1,7 +1,8 @@
-//! The authorization matrix: every API under every set of rules, compared with what Apache Kafka 4.4 answered.
+//! The authorization matrix: every API under every set of ACLs, compared with the responses of Apache Kafka 4.4.
 //!
-//! `authorization_matrix.tsv` has Kafka's answers. `LOGBUS_RECORD_MATRIX=1 cargo test --test it authorization_matrix` asks it
-//! again, with the jars that the other comparisons use.
+//! `authorization_matrix.tsv` holds Kafka's responses. To record them again, with the jars that the other comparisons
+//! use, run
+//! `LOGBUS_RECORD_MATRIX=1 cargo test --test it authorization_matrix`.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
@@ -24,10 +25,10 @@ use super::rules::{self, CLIENT};
 use crate::support::apache_kafka::{ApacheKafka, class_path};
 use crate::support::harness::{Broker, free_port, repository, wait_until};
 
-/// Answers by set of rules, by probe.
+/// Responses by ACL set, then by probe.
 type Matrix = BTreeMap<String, BTreeMap<String, String>>;
 
-/// The column of a node that names the client as a super user.
+/// The column for a node on which the client is a super user.
 const SUPER_USER: &str = "super-user";
 
 /// The ports of a node.
@@ -41,7 +42,7 @@ fn file() -> PathBuf {
     repository().join("tests/it/security/authorization_matrix.tsv")
 }
 
-/// Waits until a topic can be asked for, and gives its id.
+/// Waits until every partition of a topic has a leader, and returns the topic id.
 fn id_of(admin: &mut Line, name: &str) -> Uuid {
     let mut id = Uuid::ZERO;
     let topics = vec![MetadataRequestTopic { name: Some(name.to_owned()), topic_id: Uuid::ZERO }];
@@ -52,11 +53,11 @@ fn id_of(admin: &mut Line, name: &str) -> Uuid {
         id = answer.topics[0].topic_id;
         answer.topics[0].error_code == 0 && answer.topics[0].partitions.iter().all(|p| p.leader_id >= 0)
     });
-    assert!(has_come, "{name} does not come");
+    assert!(has_come, "topic {name} did not become available");
     id
 }
 
-/// Makes what requests name and may have deleted, and deletes what they may have made.
+/// Creates the topics that the probes may have deleted, and deletes the one that they may have created.
 pub(super) fn prepare(admin: &mut Line, cluster_id: &str) -> World {
     let gone = DeleteTopicsRequest { topic_names: vec!["m-auto".into()], timeout_ms: 30_000, ..Default::default() };
     admin.ask(&gone, 5).unwrap();
@@ -73,7 +74,7 @@ pub(super) fn prepare(admin: &mut Line, cluster_id: &str) -> World {
     World { cluster_id: cluster_id.to_owned(), topic: id_of(admin, "m-topic"), doomed: id_of(admin, "m-doomed") }
 }
 
-/// Makes the group and the transactional id that requests name, and waits for their coordinators.
+/// Creates the group and the transactional id that the probes use, and waits for their coordinators.
 pub(super) fn begin(admin: &mut Line) {
     id_of(admin, "m-topic");
     let commit = probes::commit_of_group();
@@ -81,17 +82,20 @@ pub(super) fn begin(admin: &mut Line) {
         probes::find_coordinators(admin);
         admin.ask(&commit, 9).unwrap().topics.iter().all(|t| t.partitions.iter().all(|p| p.error_code == 0))
     });
-    assert!(has_group, "no group");
-    assert!(wait_until(|| admin.ask(&probes::begin_transactions(), 4).unwrap().error_code == 0), "no transactions");
-    // Lists, and requests about names that nobody has, need the other partitions of the coordinators' topics, too.
+    assert!(has_group, "the group was not created");
+    assert!(
+        wait_until(|| admin.ask(&probes::begin_transactions(), 4).unwrap().error_code == 0),
+        "the transactional id was not created"
+    );
+    // List requests and requests for unknown names also need the other partitions of the internal topics.
     let has_loaded = wait_until(|| {
         admin.ask(&ListGroupsRequest::default(), 4).unwrap().error_code == 0
             && admin.ask(&ListTransactionsRequest::default(), 0).unwrap().error_code == 0
     });
-    assert!(has_loaded, "the coordinators still load");
+    assert!(has_loaded, "the coordinators are still loading");
 }
 
-/// Sends everything under one set of rules.
+/// Sends every probe under the current ACLs.
 fn column(all: &[Probe], ports: Ports, world: &World) -> BTreeMap<String, String> {
     let line = |port| Line::new(CLIENT.into(), port);
     let (mut broker, mut controller) = (line(ports.broker), line(ports.controller));
@@ -102,7 +106,7 @@ fn column(all: &[Probe], ports: Ports, world: &World) -> BTreeMap<String, String
     all.iter().map(ask).collect()
 }
 
-/// The whole matrix of a server. `start` starts a node with more settings and gives it with its ports.
+/// Builds the whole matrix for a server. `start` starts a node with extra configs and returns it with its ports.
 fn matrix<N>(start: impl Fn(&[&str]) -> (N, Ports)) -> Matrix {
     let all = probes::all();
     let cluster_id = |admin: &mut Line| admin.ask(&DescribeClusterRequest::default(), 1).unwrap().cluster_id;
@@ -144,7 +148,7 @@ fn apache() -> Option<Matrix> {
     }))
 }
 
-/// Starts a logbus node with more settings.
+/// Starts a logbus node with extra configs.
 pub(super) fn start_logbus(settings: &[&str]) -> (Broker, Ports) {
     let ports = Ports { broker: free_port(), controller: free_port() };
     let listeners =
@@ -173,8 +177,8 @@ fn read(text: &str) -> Matrix {
     let mut lines = text.lines();
     let sets: Vec<&str> = lines.next().unwrap().split('\t').skip(1).collect();
     let mut matrix = Matrix::new();
-    for line in lines {
-        let (probe, cells) = line.split_once('\t').unwrap();
+    for row in lines {
+        let (probe, cells) = row.split_once('\t').unwrap();
         for (set, cell) in sets.iter().zip(cells.split('\t')) {
             matrix.entry((*set).to_owned()).or_default().insert(probe.to_owned(), cell.to_owned());
         }
@@ -192,7 +196,7 @@ fn every_api_has_its_row_in_the_authorization_matrix() {
         .filter(|(key, face)| !has_row(*key, *face))
         .map(|(key, face)| format!("{key} ({face:?})"))
         .collect();
-    assert!(missing.is_empty(), "no request of the matrix is one of {missing:?}");
+    assert!(missing.is_empty(), "the matrix has no probe for {missing:?}");
     let recorded = read(&std::fs::read_to_string(file()).unwrap());
     assert!(recorded.values().map(BTreeMap::len).sum::<usize>() >= 1_000, "too few cells");
     for probe in probes {
@@ -201,7 +205,7 @@ fn every_api_has_its_row_in_the_authorization_matrix() {
 }
 
 #[test]
-fn the_authorization_matrix_is_that_of_apache_kafka() {
+fn the_authorization_matrix_matches_apache_kafka() {
     if std::env::var_os("LOGBUS_RECORD_MATRIX").is_some() {
         std::fs::write(file(), write(&apache().expect("Apache Kafka's jars and java"))).unwrap();
     }
@@ -221,5 +225,5 @@ fn the_authorization_matrix_is_that_of_apache_kafka() {
             format!("{probe}: Kafka {expected}, logbus {got} under {}", sets.join(" "))
         })
         .collect();
-    assert!(told.is_empty(), "{} answers differ:\n{}", told.len(), told.join("\n"));
+    assert!(told.is_empty(), "{} responses differ:\n{}", told.len(), told.join("\n"));
 }

@@ -14,8 +14,8 @@ fn the_denial_of_a_broker_or_controller_names_super_users() {
     assert_eq!(peer.ask(&BrokerHeartbeatRequest { broker_id: 2, ..Default::default() }, 1).unwrap().error_code, 31);
     peer.say(&[&PEER_API_KEY.to_be_bytes()[..], &[0, 0, 0, 0, 0, 1, 0xff, 0xff, 0]].concat());
     assert!(peer.hear().is_none());
-    let log = node.log_with("may not take part in the metadata quorum");
-    for event in ["denied: ", "may not take part in the metadata quorum"] {
+    let log = node.log_with("is not authorized to take part in the metadata quorum");
+    for event in ["denied: ", "is not authorized to take part in the metadata quorum"] {
         assert!(log.lines().any(|line| line.contains(event) && line.contains("add it to super.users")), "{log}");
     }
 }

@@ -1,4 +1,4 @@
-//! Requests of every API that rights matter to, and what there is to see in their answers.
+//! Requests for every API that ACLs apply to, and the parts of their responses to compare.
 
 mod cluster;
 mod controllers;
@@ -16,10 +16,10 @@ use logbus::wire::schema::{Request, Wire};
 
 use super::line::Line;
 
-/// What requests have to name that the server chose.
+/// The server-assigned ids that the requests need.
 #[derive(Clone)]
 pub struct World {
-    /// The cluster.
+    /// The cluster id.
     pub cluster_id: String,
     /// The id of `m-topic`.
     pub topic: Uuid,
@@ -27,30 +27,30 @@ pub struct World {
     pub doomed: Uuid,
 }
 
-/// A request, and what its answer is reduced to.
+/// A request, and a function that summarizes its response.
 pub struct Probe {
-    /// The side of the node that it is for.
+    /// The role of the listener that receives the request.
     pub face: Face,
     /// The API.
     pub key: ApiKey,
-    /// What tells it from others of the API.
+    /// The unique name of the probe.
     pub name: String,
     ask: Box<dyn Fn(&mut Line, &World) -> String>,
 }
 
 impl Probe {
-    /// Sends it, and gives what there is to see in the answer.
+    /// Sends the request and returns the summary of the response.
     pub fn ask(&self, line: &mut Line, world: &World) -> String {
         (self.ask)(line, world)
     }
 }
 
-/// A probe whose answer is its error codes.
+/// Creates a probe that summarizes the response by its error codes.
 fn probe<R: Request + 'static>(face: Face, version: i16, what: &str, request: impl Fn(&World) -> R + 'static) -> Probe {
     seen(face, version, what, request, codes)
 }
 
-/// A probe whose answer has more to see than errors.
+/// Creates a probe with a custom summary of the response.
 fn seen<R: Request + 'static>(
     face: Face,
     version: i16,
@@ -66,7 +66,7 @@ fn seen<R: Request + 'static>(
     Probe { face, key: R::KEY, name, ask: Box::new(ask) }
 }
 
-/// The error codes in an answer, in the order of their numbers: some servers answer in no order.
+/// Returns the error codes in a response. They are sorted, because some servers return results in arbitrary order.
 fn codes<M: Wire>(answer: &M) -> String {
     let mut codes = Vec::new();
     answer.error_codes(false, &mut |code| codes.push(code));
@@ -75,7 +75,7 @@ fn codes<M: Wire>(answer: &M) -> String {
     if codes.is_empty() { "0".to_owned() } else { join(codes.iter().map(i16::to_string)) }
 }
 
-/// Whether rights refuse it, and how. What else becomes of it is compared elsewhere.
+/// Returns the authorization error in a response, or "served" if there is none. Other tests compare the other outcomes.
 fn by_right<M: Wire>(answer: &M) -> String {
     const REFUSALS: [&str; 5] = ["29", "30", "31", "53", "65"];
     let codes = codes(answer);
@@ -86,7 +86,7 @@ fn join(parts: impl IntoIterator<Item = String>) -> String {
     parts.into_iter().collect::<Vec<_>>().join("+")
 }
 
-/// All of them.
+/// Returns all probes.
 pub fn all() -> Vec<Probe> {
     [topics::probes(), groups::probes(), transactions::probes(), cluster::probes(), controllers::probes()]
         .into_iter()
@@ -94,17 +94,17 @@ pub fn all() -> Vec<Probe> {
         .collect()
 }
 
-/// What makes the group that requests name.
+/// Returns the request that creates the group that the probes use.
 pub fn commit_of_group() -> OffsetCommitRequest {
     groups::commit(&["m-topic"], Uuid::ZERO)
 }
 
-/// What makes the transactional id that requests name.
+/// Returns the request that creates the transactional id that the probes use.
 pub fn begin_transactions() -> InitProducerIdRequest {
     transactions::init(Some("m-txn"))
 }
 
-/// Has the coordinators' topics made, which the first look for a coordinator does.
+/// Sends FindCoordinator requests, which create the coordinators' internal topics on first use.
 pub fn find_coordinators(admin: &mut Line) {
     for key_type in [0, 1] {
         let request =

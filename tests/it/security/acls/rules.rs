@@ -1,4 +1,4 @@
-//! Rules for the client whose requests the matrix compares, each set under a name.
+//! Named sets of ACLs for the client whose requests the matrix compares.
 
 use logbus::model::acl::{Operation, PatternType, Permission, ResourceType};
 use logbus::wire::messages::create_acls::{AclCreation, CreateAclsRequest};
@@ -8,17 +8,17 @@ use logbus::wire::messages::describe_acls::DescribeAclsRequest;
 use super::line::Line;
 use crate::support::harness::wait_until;
 
-/// Where the client is that rules are about. Whoever sets them is at 127.0.0.1, as are the nodes.
+/// The address of the client that the ACLs apply to. The admin client and the nodes use 127.0.0.1.
 pub const CLIENT: [u8; 4] = [127, 0, 0, 3];
-/// Hosts that rules name beside it.
+/// The hosts in the ACLs: the client, a network that contains it, and another host.
 const HOSTS: [&str; 3] = ["127.0.0.3", "127.0.0.2/31", "127.0.0.9"];
 
 const KINDS: [ResourceType; 4] =
     [ResourceType::Topic, ResourceType::Group, ResourceType::TransactionalId, ResourceType::Cluster];
 
-/// Rules under a name.
+/// A named set of ACLs.
 pub struct RuleSet {
-    /// As the table of the matrix has it.
+    /// The column name in the matrix.
     pub name: String,
     entries: Vec<AclCreation>,
 }
@@ -35,7 +35,7 @@ fn entry(kind: ResourceType, name: &str, pattern: PatternType, operation: Operat
     }
 }
 
-/// An entry about every name that the requests have, each as it stands.
+/// Returns a literal ACL for each resource name that the probes use.
 fn literal(kind: ResourceType, operation: Operation) -> Vec<AclCreation> {
     let names: &[&str] = match kind {
         ResourceType::Topic => &["m-topic", "m-gone", "m-doomed", "m-new", "m-auto", "m-none"],
@@ -46,7 +46,7 @@ fn literal(kind: ResourceType, operation: Operation) -> Vec<AclCreation> {
     names.iter().map(|name| entry(kind, name, PatternType::Literal, operation)).collect()
 }
 
-/// One about their beginning. The cluster has its name alone.
+/// Returns a prefixed ACL for those names. The cluster resource supports only its literal name.
 fn prefixed(kind: ResourceType, operation: Operation) -> Vec<AclCreation> {
     match kind {
         ResourceType::Cluster => literal(kind, operation),
@@ -54,7 +54,7 @@ fn prefixed(kind: ResourceType, operation: Operation) -> Vec<AclCreation> {
     }
 }
 
-/// One about all names.
+/// Returns a wildcard ACL.
 fn wildcard(kind: ResourceType, operation: Operation) -> Vec<AclCreation> {
     match kind {
         ResourceType::Cluster => literal(kind, operation),
@@ -81,7 +81,7 @@ fn about(principal: &str, entries: Vec<AclCreation>) -> Vec<AclCreation> {
     entries.into_iter().map(|entry| AclCreation { principal: principal.to_owned(), ..entry }).collect()
 }
 
-/// Every set of rules.
+/// Returns all ACL sets.
 pub fn all() -> Vec<RuleSet> {
     let set = |name: &str, entries: &[Vec<AclCreation>]| RuleSet { name: name.to_owned(), entries: entries.concat() };
     let mut sets = vec![
@@ -109,7 +109,7 @@ pub fn all() -> Vec<RuleSet> {
     sets
 }
 
-/// Allows everything to whoever is at 127.0.0.1: the nodes themselves, and who sets the rules.
+/// Allows all operations from 127.0.0.1, the address of the nodes and of the admin client.
 pub fn let_the_nodes(admin: &mut Line) {
     let all = KINDS.iter().chain(&[ResourceType::DelegationToken]).map(|kind| wildcard(*kind, Operation::All));
     let creations = at("127.0.0.1", all.collect::<Vec<_>>().concat());
@@ -118,7 +118,7 @@ pub fn let_the_nodes(admin: &mut Line) {
 }
 
 impl RuleSet {
-    /// Puts these rules in the place of those before, and waits until the broker knows them.
+    /// Replaces the previous ACLs with this set, and waits until the broker has applied the change.
     pub fn set(&self, admin: &mut Line) {
         let filter = |host: &&str| DeleteAclsFilter {
             resource_type_filter: ResourceType::Any.code(),
@@ -148,6 +148,10 @@ impl RuleSet {
             admin.ask(&request, 3).unwrap().resources.iter().map(|resource| resource.acls.len()).sum::<usize>()
         };
         let count = |host: &str| self.entries.iter().filter(|entry| entry.host == host).count();
-        assert!(wait_until(|| HOSTS.iter().all(|host| known(host) == count(host))), "{} is not in force", self.name);
+        assert!(
+            wait_until(|| HOSTS.iter().all(|host| known(host) == count(host))),
+            "ACL set {} was not applied",
+            self.name
+        );
     }
 }

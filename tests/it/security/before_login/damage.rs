@@ -1,4 +1,4 @@
-//! Handshakes, logins and tokens as they should be, but for what a seeded chance did to them.
+//! Valid TLS handshakes, SASL exchanges and tokens, with seeded random mutations.
 
 use std::io::{Read as _, Write as _};
 use std::net::{Shutdown, TcpStream};
@@ -16,8 +16,8 @@ use crate::support::harness::PATIENCE;
 use crate::support::mutation::{Dice, mutate};
 use crate::support::tls_front::fixture;
 
-/// A client that believes the authority of the fixtures. With a certificate of its own it speaks TLS 1.2, where that is sent
-/// in the clear.
+/// Creates a client that trusts the fixtures' CA. With a client certificate it uses TLS 1.2, which sends the
+/// certificate unencrypted.
 pub fn tls_client(has_certificate: bool) -> ClientConnection {
     let provider = Arc::new(rustls::crypto::ring::default_provider());
     let versions: &[_] = if has_certificate { &[&rustls::version::TLS12] } else { rustls::DEFAULT_VERSIONS };
@@ -34,7 +34,7 @@ pub fn tls_client(has_certificate: bool) -> ClientConnection {
     ClientConnection::new(Arc::new(config), "localhost".try_into().unwrap()).unwrap()
 }
 
-/// Where damage is sent, and a token that is good.
+/// The ports that receive the mutated messages, and a valid token to mutate.
 pub struct Damage {
     pub sasl: u16,
     pub ssl: u16,
@@ -42,7 +42,7 @@ pub struct Damage {
 }
 
 impl Damage {
-    /// One connection that goes wrong, or by chance right.
+    /// Makes one connection with a mutated message, which may still be valid by chance.
     pub fn send(&self, dice: &mut Dice) {
         match dice.roll(4) {
             0 => self.shake_hands(dice),
@@ -52,7 +52,8 @@ impl Damage {
         }
     }
 
-    /// A TLS handshake of which one flight is damaged. The client says no more after it, so that both sides come to an end.
+    /// Sends a TLS handshake with one mutated flight. The client sends nothing after that flight, so that both sides
+    /// finish.
     fn shake_hands(&self, dice: &mut Dice) {
         let mut client = tls_client(dice.roll(2) == 0);
         let mut socket = TcpStream::connect(("127.0.0.1", self.ssl)).unwrap();
@@ -80,7 +81,7 @@ impl Damage {
         let _ = socket.read_to_end(&mut Vec::new());
     }
 
-    /// A token with damage in its text, or in what the text means.
+    /// Sends a token with a mutation in either its encoded text or its decoded JSON.
     fn show_token(&self, dice: &mut Dice) {
         let mut parts: Vec<Vec<u8>> = self.token.split('.').map(|part| part.as_bytes().to_vec()).collect();
         let at = dice.roll(parts.len());
@@ -106,7 +107,7 @@ impl Damage {
         self.log_in("SCRAM-SHA-256", &[first, last]);
     }
 
-    /// Messages of a mechanism, as they are: so they go after a handshake of version 0.
+    /// Sends raw SASL messages, which is the framing that follows a version 0 handshake.
     fn log_in(&self, mechanism: &str, messages: &[Vec<u8>]) {
         let mut line = Wire::to(self.sasl);
         line.handshake(mechanism, 0);
@@ -114,7 +115,7 @@ impl Damage {
         line.finish();
     }
 
-    /// Frames of the protocol, in any order and damaged.
+    /// Sends mutated request frames in random order.
     fn say_anything(&self, dice: &mut Dice) {
         let frame = |key: ApiKey, version: i16, body: &[u8]| {
             let head = [key.code().to_be_bytes(), version.to_be_bytes()].concat();

@@ -1,4 +1,4 @@
-//! Faults between a client and one node with a listener of each kind.
+//! Problems between a client and a node that has one listener of each kind.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -11,7 +11,7 @@ use crate::support::harness::{Ran, free_port, logbus, ran, skip, wait_until};
 use crate::support::node::Node;
 use crate::support::tls_front::fixture;
 
-/// What a client sets to believe the authority of the fixtures.
+/// Returns the client config that trusts the fixtures' CA.
 fn trusting() -> String {
     format!("ssl.truststore.type=PEM\nssl.truststore.location={}\n", fixture("ca.pem"))
 }
@@ -24,7 +24,7 @@ fn login(mechanism: &str, user: &str, password: &str) -> String {
     )
 }
 
-/// A node whose listeners each want something else, and the ports of those.
+/// A node whose listeners each have different security requirements, and their ports.
 struct Scene {
     _node: Node,
     files: tempfile::TempDir,
@@ -40,7 +40,7 @@ impl Scene {
     fn start() -> Scene {
         let files = tempfile::tempdir().unwrap();
         let [plain, ssl, mutual, sasl, old, elsewhere, controller] = [(); 7].map(|()| free_port());
-        // Two listeners have stores of their own, with certificates that are not good.
+        // Two listeners have their own keystores, with invalid certificates.
         for (name, store) in [("old", "expired.pem"), ("elsewhere", "elsewhere.pem")] {
             fs::copy(fixture(store), files.path().join(name)).unwrap();
         }
@@ -83,7 +83,7 @@ impl Scene {
         ran(command.arg(file).args(words.split_whitespace()).output().unwrap())
     }
 
-    /// The fault is the error, its hint says what to do, and with that done all is well.
+    /// Asserts that doctor reports the error and the hint for the `wrong` config, and passes with the `right` one.
     #[track_caller]
     fn names(&self, port: u16, wrong: &str, said: &str, hint: &str, right: (u16, &str)) {
         let found = self.doctor(port, wrong, "");
@@ -93,7 +93,7 @@ impl Scene {
     }
 }
 
-/// One line for the error and one for the hint, and the exit code of a condition that does not hold.
+/// Asserts that stderr has exactly one error line and one hint line, and that the exit code is 5 (condition failed).
 #[track_caller]
 pub fn assert_named(found: &Ran, said: &str, hint: &str) {
     let mut lines = found.err.lines();
@@ -111,30 +111,42 @@ pub fn assert_named(found: &Ran, said: &str, hint: &str) {
 }
 
 #[test]
-fn what_a_client_has_set_wrongly_is_named_with_the_setting_that_mends_it() {
+fn client_config_errors_are_reported_with_the_setting_to_fix() {
     let scene = Scene::start();
     let ssl = format!("security.protocol=SSL\n{}", trusting());
     let own = fixture("client.pem");
     let with_key = format!("{ssl}ssl.keystore.type=PEM\nssl.keystore.location={own}\nssl.key.password=keypass\n");
     let strange = ssl.replace(&fixture("ca.pem"), &own);
 
-    scene.names(scene.ssl, "", "the listener speaks TLS", "security.protocol=SSL", (scene.ssl, &ssl));
-    scene.names(scene.plain, &ssl, "does not speak TLS", "security.protocol=PLAINTEXT", (scene.plain, ""));
+    scene.names(scene.ssl, "", "the listener requires TLS", "security.protocol=SSL", (scene.ssl, &ssl));
+    scene.names(scene.plain, &ssl, "does not use TLS", "security.protocol=PLAINTEXT", (scene.plain, ""));
     if let Some(strange) = only_certificate(&scene, &strange, &own) {
-        let said = "is not signed by anybody who is trusted";
+        let said = "is not signed by a trusted CA";
         scene.names(scene.ssl, &strange, said, "ssl.truststore.location", (scene.ssl, &ssl));
     }
-    let said = "the broker refused: certificate required";
+    let said = "the broker sent the TLS alert \"certificate required\"";
     scene.names(scene.mutual, &ssl, said, "ssl.keystore.location", (scene.mutual, &with_key));
 
     let good = login("PLAIN", "alice", "alice-secret");
-    let said = "the listener wants a login by PLAIN, OAUTHBEARER, and this client has none";
+    let said = "the listener requires SASL authentication (PLAIN, OAUTHBEARER), but this client has no credentials";
     scene.names(scene.sasl, "", said, "security.protocol=SASL_PLAINTEXT", (scene.sasl, &good));
     let scram = login("SCRAM-SHA-512", "alice", "alice-secret");
-    scene.names(scene.sasl, &scram, "does not take this mechanism, but PLAIN", "sasl.mechanism", (scene.sasl, &good));
+    scene.names(
+        scene.sasl,
+        &scram,
+        "does not support this mechanism; it supports PLAIN",
+        "sasl.mechanism",
+        (scene.sasl, &good),
+    );
     let mistyped = login("PLAIN", "alice", "alice-sceret");
-    scene.names(scene.sasl, &mistyped, "Invalid username or password", "the password", (scene.sasl, &good));
-    scene.names(scene.plain, &good, "does not speak SASL", "security.protocol=PLAINTEXT", (scene.plain, ""));
+    scene.names(
+        scene.sasl,
+        &mistyped,
+        "Invalid username or password",
+        "the username and password",
+        (scene.sasl, &good),
+    );
+    scene.names(scene.plain, &good, "does not use SASL", "security.protocol=PLAINTEXT", (scene.plain, ""));
 
     let token = |seconds: i64| {
         format!(
@@ -143,11 +155,11 @@ fn what_a_client_has_set_wrongly_is_named_with_the_setting_that_mends_it() {
              unsecuredLoginLifetimeSeconds=\"{seconds}\";\n"
         )
     };
-    let said = "by the clock of this machine the token ended 10m";
+    let said = "the token expired 10m";
     scene.names(scene.sasl, &token(-600), said, "get a new token", (scene.sasl, &token(600)));
 }
 
-/// The settings of a client that trusts a certificate of its own, and no authority.
+/// Returns the config of a client that trusts only its own certificate and no CA.
 fn only_certificate(scene: &Scene, properties: &str, pem: &str) -> Option<String> {
     let text = fs::read_to_string(pem).ok()?;
     let own = text.split_inclusive("-----END CERTIFICATE-----").next()?;
@@ -157,7 +169,7 @@ fn only_certificate(scene: &Scene, properties: &str, pem: &str) -> Option<String
 }
 
 #[test]
-fn a_certificate_that_is_over_or_for_another_host_is_named_until_it_is_replaced() {
+fn an_expired_or_mismatched_certificate_is_reported_until_it_is_replaced() {
     let scene = Scene::start();
     let ssl = format!("security.protocol=SSL\n{}", trusting());
     let replace = |name: &str| {
@@ -165,8 +177,13 @@ fn a_certificate_that_is_over_or_for_another_host_is_named_until_it_is_replaced(
         fs::rename(scene.files.path().join("new"), scene.files.path().join(name)).unwrap();
     };
     for (port, name, said, hint) in [
-        (scene.old, "old", "CN=expired, O=Test expired at 2020-01-", "give the broker a new certificate"),
-        (scene.elsewhere, "elsewhere", "is for kafka.example.org, not for localhost", "a name of the certificate"),
+        (scene.old, "old", "CN=expired, O=Test expired at 2020-01-", "renew the broker's certificate"),
+        (
+            scene.elsewhere,
+            "elsewhere",
+            "is for kafka.example.org, not for localhost",
+            "a host name that is in the certificate",
+        ),
     ] {
         assert_named(&scene.doctor(port, &ssl, ""), said, hint);
         replace(name);
@@ -175,7 +192,7 @@ fn a_certificate_that_is_over_or_for_another_host_is_named_until_it_is_replaced(
 }
 
 #[test]
-fn an_entry_that_is_missing_is_named_with_the_command_that_adds_it() {
+fn a_missing_acl_is_reported_with_the_command_that_adds_it() {
     let scene = Scene::start();
     let alice = login("PLAIN", "alice", "alice-secret");
     let admin = |words: &str| {
@@ -191,7 +208,7 @@ fn an_entry_that_is_missing_is_named_with_the_command_that_adds_it() {
     ] {
         let found = scene.doctor(scene.sasl, &alice, words);
         assert_named(&found, said, "logbus acls add ");
-        // The hint is carried out as it stands there.
+        // Run the command exactly as the hint prints it.
         let command = found.err.split('`').find_map(|text| text.strip_prefix("logbus acls add ")).unwrap();
         assert!(command.contains("--allow User:alice "), "{command}");
         admin(&format!("acls add {command}"));
@@ -201,10 +218,10 @@ fn an_entry_that_is_missing_is_named_with_the_command_that_adds_it() {
 }
 
 #[test]
-fn health_tells_of_a_certificate_that_is_about_to_end() {
+fn health_warns_about_a_certificate_that_expires_soon() {
     let scene = Scene::start();
     let Some(short) = certificate(scene.files.path(), 5) else {
-        return skip("health_tells_of_a_certificate_that_is_about_to_end", "no openssl");
+        return skip("health_warns_about_a_certificate_that_expires_soon", "no openssl");
     };
     let ssl = "security.protocol=SSL\nssl.truststore.type=PEM\nssl.truststore.location=";
     let ssl = format!("{ssl}{}\n", scene.files.path().join("short.crt").display());
@@ -212,7 +229,7 @@ fn health_tells_of_a_certificate_that_is_about_to_end() {
     let doctor = || scene.doctor(scene.old, &ssl, "");
     assert!(wait_until(|| doctor().code == 0), "{:?}", doctor());
     let told = doctor().out;
-    assert!(told.lines().any(|line| line.starts_with("WARN  tls ") && line.contains("CN=short ends in ")), "{told}");
+    assert!(told.lines().any(|line| line.starts_with("WARN  tls ") && line.contains("CN=short expires in ")), "{told}");
 
     let health = |words: &str| {
         let file = scene.files.path().join("client.properties");
@@ -226,17 +243,17 @@ fn health_tells_of_a_certificate_that_is_about_to_end() {
     };
     let (code, check) = health("");
     assert_eq!((code, &check["level"], &check["value"]), (0, &"warn".into(), &1.0.into()), "{check}");
-    assert!(check["detail"].as_str().unwrap().starts_with("broker 1: CN=short ends in "), "{check}");
+    assert!(check["detail"].as_str().unwrap().starts_with("broker 1: CN=short expires in "), "{check}");
     assert_eq!(health("--strict").0, 5);
     assert_eq!(health("--certificate 1h").1["level"], "ok");
 }
 
-/// How `openssl ca` is to make certificates here.
+/// The config file for `openssl ca`.
 const AUTHORITY: &str = "[ca]\ndefault_ca=own\n[own]\ndatabase=index.txt\nserial=serial\nnew_certs_dir=.\ndefault_md=sha256\n\
                          policy=any\nx509_extensions=names\n[any]\ncommonName=supplied\n[names]\n\
                          subjectAltName=DNS:localhost\n[req]\ndistinguished_name=dn\n[dn]\n";
 
-/// A store with a certificate for `localhost` that signs itself, is 100 days old and lives for so many more.
+/// Creates a keystore with a self-signed certificate for `localhost` that is 100 days old and expires in `days` days.
 fn certificate(at: &Path, days: i64) -> Option<PathBuf> {
     let run = |words: &str| {
         let made = Command::new("openssl").args(words.split(' ')).current_dir(at).output().ok()?;

@@ -1,11 +1,11 @@
-//! Faults of nodes: one that does not join, one that sends clients to another, and settings that hurt later.
+//! Problems of nodes: a node that cannot join, a wrong advertised address, and configs that cause failures later.
 
 use super::clients::assert_named;
 use crate::support::harness::{Ran, free_port, logbus, ran, wait_until};
 use crate::support::node::Node;
 use crate::support::tls_front::fixture;
 
-/// Two nodes of a cluster: the first has the controller. Clients come in plaintext, nodes log in to each other.
+/// The ports of a two-node cluster whose first node is the controller. Clients use plaintext, and the nodes use SASL.
 struct Ports {
     controller: u16,
     clients: [u16; 2],
@@ -17,7 +17,7 @@ impl Ports {
         Ports { controller: free_port(), clients: [(); 2].map(|()| free_port()), nodes: [(); 2].map(|()| free_port()) }
     }
 
-    /// The settings of a node; `password` is what it shows to the others, who know `secret`.
+    /// Returns the config of a node that authenticates with `password`. The nodes accept only `secret`.
     fn settings(&self, id: usize, password: &str, more: &str) -> String {
         let (controller, clients, nodes) = (self.controller, self.clients[id - 1], self.nodes[id - 1]);
         let (roles, own) = match id {
@@ -47,7 +47,7 @@ impl Ports {
         format!("127.0.0.1:{}", self.clients[id - 1])
     }
 
-    /// Waits until a node answers and finds nothing wrong.
+    /// Waits until doctor passes against a node.
     fn wait_until_well(&self, id: usize) {
         assert!(wait_until(|| self.doctor(id).code == 0), "{:?}", self.doctor(id));
     }
@@ -58,13 +58,13 @@ fn of_node(node: &Node) -> Ran {
 }
 
 #[test]
-fn a_node_that_the_others_do_not_let_in_is_told_why_by_its_own_settings() {
+fn doctor_node_explains_why_a_node_cannot_authenticate() {
     let ports = Ports::new();
     let _first = Node::start(&ports.settings(1, "secret", ""));
     ports.wait_until_well(1);
     let mut second = Node::start(&ports.settings(2, "scret", ""));
 
-    // From outside there is somebody who does not answer; the hint leads to the node's own settings.
+    // A client sees only that the node does not respond, so the hint suggests checking the node's own config.
     let is_silent = || ports.doctor(2).err.contains("logbus doctor --node server.properties");
     assert!(wait_until(is_silent), "{:?}", ports.doctor(2));
     assert_eq!(ports.doctor(2).code, 3);
@@ -83,7 +83,7 @@ fn a_node_that_the_others_do_not_let_in_is_told_why_by_its_own_settings() {
 }
 
 #[test]
-fn a_controller_listener_that_wants_what_a_node_does_not_have_is_named() {
+fn a_missing_client_certificate_for_the_controller_listener_is_reported() {
     let ports = Ports::new();
     let tls = |id, more: &str| {
         let settings = ports.settings(id, "secret", more).replace("CONTROLLER:SASL_PLAINTEXT", "CONTROLLER:SSL");
@@ -95,7 +95,7 @@ fn a_controller_listener_that_wants_what_a_node_does_not_have_is_named() {
     ports.wait_until_well(1);
     let mut second = Node::start(&tls(2, ""));
     let hint = "listener.name.controller.ssl.keystore.location";
-    assert_named(&of_node(&second), "the broker refused: certificate required", hint);
+    assert_named(&of_node(&second), "the broker sent the TLS alert \"certificate required\"", hint);
     second.stop_hard();
     second.set(&tls(2, &own.replace("ssl.", "listener.name.controller.ssl.")));
     second.start_again();
@@ -104,18 +104,18 @@ fn a_controller_listener_that_wants_what_a_node_does_not_have_is_named() {
 }
 
 #[test]
-fn a_broker_that_sends_clients_elsewhere_and_settings_that_hurt_later_are_named() {
+fn a_wrong_advertised_address_and_risky_topic_configs_are_reported() {
     let ports = Ports::new();
     let _first = Node::start(&ports.settings(1, "secret", "auto.create.topics.enable=false"));
     ports.wait_until_well(1);
     let advertised = |clients: u16| {
         format!("advertised.listeners=CLIENTS://127.0.0.1:{clients},NODES://127.0.0.1:{}", ports.nodes[1])
     };
-    // As a file does that was copied from the other node.
+    // This happens when the config file is copied from the other node.
     let mut second = Node::start(&ports.settings(2, "secret", &advertised(ports.clients[0])));
-    let said = format!("broker 2 at {} is not reached: broker 1 answers there", ports.at(1));
+    let said = format!("broker 2 at {} is unreachable: broker 1 responds at this address", ports.at(1));
     assert!(wait_until(|| ports.doctor(1).code == 5), "{:?}", ports.doctor(1));
-    assert_named(&ports.doctor(1), &said, "advertised.listeners of broker 2 must name its own address");
+    assert_named(&ports.doctor(1), &said, "set advertised.listeners of broker 2 to its own address");
     second.stop();
     second.set(&ports.settings(2, "secret", &advertised(ports.clients[1])));
     second.start_again();
@@ -127,20 +127,20 @@ fn a_broker_that_sends_clients_elsewhere_and_settings_that_hurt_later_are_named(
     };
     let line = |begins: &str| {
         let told = ports.doctor(1);
-        assert_eq!((told.code, told.err.as_str()), (0, ""), "a warning is no failure: {}", told.out);
+        assert_eq!((told.code, told.err.as_str()), (0, ""), "a warning must not fail the check: {}", told.out);
         told.out.split_once(begins).map(|(_, rest)| rest.lines().take(2).collect::<Vec<_>>().join("\n"))
     };
     done("topics create orders -r 2 -c min.insync.replicas=3");
     assert!(wait_until(|| line("WARN  settings").is_some()));
     let told = line("WARN  settings").unwrap();
-    assert!(told.contains("min.insync.replicas=3 of orders with 2 replicas"), "{told}");
+    assert!(told.contains("orders has min.insync.replicas=3 and 2 replicas"), "{told}");
     let command = told.split('`').nth(1).and_then(|command| command.strip_prefix("logbus ")).unwrap();
     done(command);
     assert!(wait_until(|| line("WARN  settings").is_none()), "{:?}", line("WARN  settings"));
 }
 
 #[test]
-fn groups_that_can_have_no_coordinator_are_named() {
+fn too_few_brokers_for_the_offsets_topic_are_reported() {
     let ports = Ports::new();
     let of = |replicas: usize| {
         let settings = ports.settings(1, "secret", "");
@@ -148,7 +148,7 @@ fn groups_that_can_have_no_coordinator_are_named() {
     };
     let mut node = Node::start(&of(3));
     assert!(wait_until(|| ports.doctor(1).code == 5), "{:?}", ports.doctor(1));
-    let said = "no consumer can join a group: offsets.topic.replication.factor=3, and 1 broker serves";
+    let said = "no consumer can join a group: offsets.topic.replication.factor=3, but only 1 broker is available";
     assert_named(&ports.doctor(1), said, "set offsets.topic.replication.factor=1");
     node.stop();
     node.set(&of(1));

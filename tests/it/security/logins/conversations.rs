@@ -1,4 +1,4 @@
-//! What is said to a listener that asks for a login, and what it answers: the same to logbus and to Apache Kafka.
+//! Scripted exchanges with a SASL listener, to run against both logbus and Apache Kafka.
 
 use std::time::Duration;
 
@@ -23,14 +23,14 @@ use crate::support::harness::wait_until;
 
 const SHA256: ScramMechanism = ScramMechanism::Sha256;
 
-/// What is said in one conversation, as text.
+/// The responses in one exchange, as text.
 type Said = Vec<String>;
 
 fn shown<A: std::fmt::Debug>(answer: Option<A>) -> String {
     answer.map_or_else(|| "closed".to_owned(), |answer| format!("{answer:?}"))
 }
 
-/// Conversations, each on its own connection.
+/// Runs every exchange, each on its own connection.
 pub fn conversations(server: &Server) -> Vec<(&'static str, Said)> {
     let mut all: Vec<(&'static str, Said)> = Vec::new();
     let mut talk = |name, port, said: &mut dyn FnMut(&mut Wire) -> Said| all.push((name, said(&mut Wire::to(port))));
@@ -42,26 +42,26 @@ pub fn conversations(server: &Server) -> Vec<(&'static str, Said)> {
         ..Default::default()
     };
 
-    talk("a request before the login", sasl, &mut |line| vec![shown(line.ask(&ListGroupsRequest::default(), 4))]);
+    talk("a request before authentication", sasl, &mut |line| vec![shown(line.ask(&ListGroupsRequest::default(), 4))]);
     talk("a message before the handshake", sasl, &mut |line| vec![shown(line.ask(&token(b"\0a\0b"), 1))]);
-    talk("versions twice", sasl, &mut |line| {
+    talk("ApiVersions twice", sasl, &mut |line| {
         vec![line.ask(&versions, 3).is_some().to_string(), line.ask(&versions, 3).is_some().to_string()]
     });
     talk("an unknown mechanism", sasl, &mut |line| vec![line.handshake("CRAM-MD5", 1), line.is_over().to_string()]);
-    talk("a mechanism that is off here", short, &mut |line| {
+    talk("a mechanism that is disabled on this listener", short, &mut |line| {
         vec![line.handshake("SCRAM-SHA-512", 1), line.is_over().to_string()]
     });
-    talk("a mechanism's name in small letters", sasl, &mut |line| vec![line.handshake("plain", 1)]);
+    talk("a mechanism name in lower case", sasl, &mut |line| vec![line.handshake("plain", 1)]);
     talk("two handshakes", sasl, &mut |line| {
         vec![line.handshake("PLAIN", 1), line.handshake("PLAIN", 1), line.is_over().to_string()]
     });
-    talk("versions after the handshake", sasl, &mut |line| {
+    talk("ApiVersions after the handshake", sasl, &mut |line| {
         vec![line.handshake("PLAIN", 1), line.ask(&versions, 3).map_or(0, |a| a.error_code).to_string()]
     });
     for (name, message) in [
         ("the right password", &b"\0alice\0alice-secret"[..]),
-        ("the right password and the own name", b"alice\0alice\0alice-secret"),
-        ("the right password and another's name", b"bob\0alice\0alice-secret"),
+        ("the right password and the same authorization id", b"alice\0alice\0alice-secret"),
+        ("the right password and another authorization id", b"bob\0alice\0alice-secret"),
         ("a wrong password", b"\0alice\0x"),
         ("an unknown user", b"\0eve\0x"),
         ("no user", b"\0\0x"),
@@ -69,7 +69,7 @@ pub fn conversations(server: &Server) -> Vec<(&'static str, Said)> {
         ("two parts", b"alice\0x"),
         ("many parts", b"\0a\0b\0c\0d\0e"),
         ("nothing", b""),
-        ("no text", b"\0\xff\xfe\0\xff"),
+        ("invalid UTF-8", b"\0\xff\xfe\0\xff"),
     ] {
         talk(name, sasl, &mut |line| {
             line.handshake("PLAIN", 1);
@@ -77,7 +77,9 @@ pub fn conversations(server: &Server) -> Vec<(&'static str, Said)> {
             vec![answer, line.ask(&ListGroupsRequest::default(), 4).is_some().to_string()]
         });
     }
-    for (name, message) in [("bare messages", &b"\0alice\0alice-secret"[..]), ("a wrong bare message", b"\0alice\0x")] {
+    for (name, message) in
+        [("raw messages", &b"\0alice\0alice-secret"[..]), ("a raw message with a wrong password", b"\0alice\0x")]
+    {
         talk(name, sasl, &mut |line| {
             let shaken = line.handshake("PLAIN", 0);
             line.say(message);
@@ -97,7 +99,7 @@ pub fn conversations(server: &Server) -> Vec<(&'static str, Said)> {
     for (name, message) in [
         ("a malformed scram message", &b"n=carol,r=x"[..]),
         ("channel binding", b"p=tls-unique,,n=carol,r=x"),
-        ("another's name in scram", b"n,a=bob,n=carol,r=x"),
+        ("another authorization id in scram", b"n,a=bob,n=carol,r=x"),
     ] {
         talk(name, sasl, &mut |line| {
             line.handshake("SCRAM-SHA-256", 1);
@@ -117,22 +119,25 @@ pub fn conversations(server: &Server) -> Vec<(&'static str, Said)> {
         format!("n,,\u{1}auth=Bearer {}.{}.\u{1}\u{1}", part(r#"{"alg":"none"}"#), part(claims)).into_bytes()
     };
     for (name, message) in [
-        ("a token that has ended", bearer(r#"{"sub":"alice","exp":1}"#)),
-        ("a token of nobody", bearer(r#"{"exp":99999999999}"#)),
+        ("an expired token", bearer(r#"{"sub":"alice","exp":1}"#)),
+        ("a token without a subject", bearer(r#"{"exp":99999999999}"#)),
         ("a malformed token", b"n,,\x01auth=Bearer x\x01\x01".to_vec()),
         ("no token", b"n,,\x01other=x\x01\x01".to_vec()),
-        ("another's name with a token", [b"n,a=bob,", &bearer(r#"{"sub":"alice","exp":99999999999}"#)[3..]].concat()),
+        (
+            "another authorization id with a token",
+            [b"n,a=bob,", &bearer(r#"{"sub":"alice","exp":99999999999}"#)[3..]].concat(),
+        ),
     ] {
         talk(name, sasl, &mut |line| {
             line.handshake("OAUTHBEARER", 1);
             vec![shown(line.ask(&token(&message), 2)), shown(line.ask(&token(&[1]), 2))]
         });
     }
-    talk("a login after the login", sasl, &mut |line| {
+    talk("re-authentication without a session lifetime", sasl, &mut |line| {
         line.plain("alice", "alice-secret");
         vec![line.handshake("PLAIN", 1), shown(line.ask(&token(b"\0alice\0alice-secret"), 2))]
     });
-    talk("a new login in time", short, &mut |line| {
+    talk("re-authentication before the session expires", short, &mut |line| {
         let first = line.plain("alice", "alice-secret");
         let again = line.plain("alice", "alice-secret");
         vec![
@@ -141,31 +146,31 @@ pub fn conversations(server: &Server) -> Vec<(&'static str, Said)> {
             line.ask(&ListGroupsRequest::default(), 4).is_some().to_string(),
         ]
     });
-    talk("a request after the session", short, &mut |line| {
+    talk("a request after the session expires", short, &mut |line| {
         let answer = line.scram(SHA256, "carol", "carol-secret", &[]);
         std::thread::sleep(Duration::from_millis(answer.session_lifetime_ms as u64 + 20));
         vec![answer.session_lifetime_ms.to_string(), shown(line.ask(&ListGroupsRequest::default(), 4))]
     });
-    talk("a new login after the session", short, &mut |line| {
+    talk("re-authentication after the session expires", short, &mut |line| {
         let answer = line.scram(SHA256, "carol", "carol-secret", &[]);
         std::thread::sleep(Duration::from_millis(answer.session_lifetime_ms as u64 + 20));
         vec![line.scram(SHA256, "carol", "carol-secret", &[]).error_code.to_string()]
     });
-    talk("a new login too soon after the last", short, &mut |line| {
+    talk("re-authentication too soon after the previous one", short, &mut |line| {
         line.plain("alice", "alice-secret");
         line.plain("alice", "alice-secret");
         vec![line.handshake("PLAIN", 1)]
     });
-    talk("a new login by somebody else", short, &mut |line| {
+    talk("re-authentication as another user", short, &mut |line| {
         line.plain("alice", "alice-secret");
         vec![format!("{:?}", line.plain("bob", "bob-secret"))]
     });
-    talk("a new login by another mechanism", short, &mut |line| {
+    talk("re-authentication with another mechanism", short, &mut |line| {
         line.plain("alice", "alice-secret");
         let shaken = line.handshake("SCRAM-SHA-256", 1);
         vec![shaken, shown(line.ask(&token(b"n,,n=carol,r=x"), 2))]
     });
-    talk("a new login with a wrong password", short, &mut |line| {
+    talk("re-authentication with a wrong password", short, &mut |line| {
         line.plain("alice", "alice-secret");
         vec![format!("{:?}", line.plain("alice", "x")), line.is_over().to_string()]
     });
@@ -173,10 +178,10 @@ pub fn conversations(server: &Server) -> Vec<(&'static str, Said)> {
         line.handshake("PLAIN", 1);
         vec![shown(line.ask(&token(&vec![0; 600_000]), 2))]
     });
-    talk("a login where nobody has to", plaintext, &mut |line| {
+    talk("authentication on a plaintext listener", plaintext, &mut |line| {
         vec![line.handshake("PLAIN", 1), shown(line.ask(&token(b"\0alice\0alice-secret"), 2))]
     });
-    talk("a token where nobody logs in", plaintext, &mut |line| {
+    talk("delegation token requests on a plaintext listener", plaintext, &mut |line| {
         let made = shown(line.ask(&CreateDelegationTokenRequest::default(), 3));
         vec![made, shown(line.ask(&DescribeDelegationTokenRequest::default(), 3))]
     });
@@ -188,7 +193,7 @@ pub fn conversations(server: &Server) -> Vec<(&'static str, Said)> {
     all
 }
 
-/// What is said about tokens, without what is different each time.
+/// Sends delegation token requests, and returns the responses without the values that differ between runs.
 fn tokens(line: &mut Wire) -> Said {
     let renewer = |kind: &str| CreatableRenewers { principal_type: kind.into(), principal_name: "bob".into() };
     let for_carol = CreateDelegationTokenRequest {
@@ -219,7 +224,7 @@ fn tokens(line: &mut Wire) -> Said {
         };
         DescribeDelegationTokenRequest { owners: Some(names.iter().map(owner).collect()) }
     };
-    // Apache Kafka's broker hears of a token some time after it was made.
+    // Apache Kafka's broker learns of a token some time after its creation.
     let all = DescribeDelegationTokenRequest { owners: None };
     assert!(wait_until(|| line.ask(&all, 3).unwrap().tokens.len() == 2));
     for request in [all, owners(&[]), owners(&["carol"]), owners(&["bob"]), owners(&["eve"])] {
@@ -251,7 +256,7 @@ fn tokens(line: &mut Wire) -> Said {
     said
 }
 
-/// What is said about users and their credentials.
+/// Sends SCRAM credential requests and returns the responses.
 fn users(line: &mut Wire) -> Said {
     let set = |name: &str, mechanism: i8, iterations: i32| ScramCredentialUpsertion {
         name: name.to_owned(),
@@ -277,7 +282,7 @@ fn users(line: &mut Wire) -> Said {
         results.sort();
         said.push(format!("{results:?}"));
     }
-    // Apache Kafka's broker hears of a credential some time after it was made.
+    // Apache Kafka's broker learns of a credential some time after its creation.
     let of = |names: &[&str]| {
         let users = names.iter().map(|name| UserName { name: (*name).to_owned() }).collect();
         DescribeUserScramCredentialsRequest { users: Some(users) }

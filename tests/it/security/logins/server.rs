@@ -1,4 +1,4 @@
-//! A node with listeners that ask for a login: logbus, or Apache Kafka with the same settings.
+//! A node with SASL listeners: either logbus or Apache Kafka, with the same config.
 
 use std::path::PathBuf;
 
@@ -12,20 +12,20 @@ enum Process {
 
 pub struct Server {
     process: Process,
-    /// Where nobody logs in.
+    /// The port of the listener without authentication.
     pub plain_port: u16,
-    /// Where all mechanisms are on.
+    /// The port of the listener with all mechanisms.
     pub sasl_port: u16,
-    /// Where PLAIN and SCRAM-SHA-256 are on, and a session lasts for a minute, or for 30 ms.
+    /// The port of the listener with short sessions: one minute for PLAIN and 30 ms for SCRAM-SHA-256.
     pub short_port: u16,
     files: tempfile::TempDir,
 }
 
-/// Who may log in by PLAIN, and as whom a node does.
+/// The JAAS config for PLAIN: the accepted users, and the credentials that the node itself uses.
 const PLAIN: &str = "org.apache.kafka.common.security.plain.PlainLoginModule required username=\"alice\" \
                      password=\"alice-secret\" user_alice=\"alice-secret\" user_bob=\"bob-secret\";";
 
-/// How nodes speak to each other: never without a login.
+/// Configs that require authentication for all connections between nodes.
 const AMONG_NODES: &[&str] = &[
     "listener.security.protocol.map=PLAINTEXT:PLAINTEXT,SASL_PLAINTEXT:SASL_PLAINTEXT,SHORT:SASL_PLAINTEXT,\
      CONTROLLER:SASL_PLAINTEXT",
@@ -35,7 +35,7 @@ const AMONG_NODES: &[&str] = &[
     "listener.name.controller.sasl.enabled.mechanisms=PLAIN",
 ];
 
-/// The properties of a client that logs in.
+/// Returns the properties of a SASL client.
 pub fn login(mechanism: &str, user: &str, password: &str) -> String {
     let module = if mechanism == "PLAIN" { "plain.PlainLoginModule" } else { "scram.ScramLoginModule" };
     format!(
@@ -71,7 +71,7 @@ fn settings(listeners: &str) -> Vec<String> {
 }
 
 impl Server {
-    /// A logbus with the users carol (SCRAM-SHA-256) and dan (SCRAM-SHA-512).
+    /// Starts logbus with the users carol (SCRAM-SHA-256) and dan (SCRAM-SHA-512).
     pub fn logbus() -> Server {
         let server = Server::formatted(&[]);
         server.set_password("SCRAM-SHA-256", "carol", "carol-secret");
@@ -79,13 +79,13 @@ impl Server {
         server
     }
 
-    /// A logbus with the users that `kafka-storage` wrote before its first start.
+    /// Starts logbus with users that `kafka-storage` adds before the first start.
     pub fn formatted(users: &[&str]) -> Server {
         let more: Vec<&str> = users.iter().flat_map(|user| ["--add-scram", user]).collect();
         Server::node("", &[], if users.is_empty() { None } else { Some([&["--standalone"][..], &more].concat()) })
     }
 
-    /// Two nodes of one cluster, of which the first has the controller. They log in to each other, as alice.
+    /// Starts a two-node cluster whose first node is the controller. The nodes authenticate to each other as alice.
     pub fn pair() -> [Server; 2] {
         let controller = format!("CONTROLLER://127.0.0.1:{}", free_port());
         let node = |id: i32, roles: &str, listener: &str| {
@@ -98,7 +98,8 @@ impl Server {
         [node(1, "broker,controller", &format!(",{controller}")), node(2, "broker", "")]
     }
 
-    /// A logbus with one more listener and more settings, on a directory that is formatted first if there are words for that.
+    /// Starts logbus with an extra listener and extra configs. If `format` has arguments, formats the directory with
+    /// them first.
     fn node(listener: &str, more: &[String], format: Option<Vec<&str>>) -> Server {
         let [plain, sasl, short] = [(); 3].map(|()| free_port());
         let lines = [settings(&(listeners(&plain.to_string(), sasl, short) + listener)), more.to_vec()].concat();
@@ -115,7 +116,8 @@ impl Server {
         Server::of(Process::Logbus(Broker::in_directory(directory, &lines)), [plain, sasl, short])
     }
 
-    /// Apache Kafka with the same settings and users; none, and a line on stderr, where it is not installed.
+    /// Starts Apache Kafka with the same config and users. If it is not installed, prints a line on stderr and returns
+    /// `None`.
     pub fn apache(test: &str) -> Option<Server> {
         let [sasl, short] = [(); 2].map(|()| free_port());
         let listeners = listeners("{port}", sasl, short);
@@ -133,32 +135,32 @@ impl Server {
         Server { process, plain_port, sasl_port, short_port, files: tempfile::tempdir().unwrap() }
     }
 
-    /// `host:port` of the listener with all mechanisms.
+    /// Returns `host:port` of the listener with all mechanisms.
     pub fn sasl(&self) -> String {
         format!("127.0.0.1:{}", self.sasl_port)
     }
 
-    /// A file with these lines.
+    /// Writes `text` to a temporary file and returns its path.
     pub fn file(&self, text: &str) -> PathBuf {
         let path = tempfile::Builder::new().tempfile_in(self.files.path()).unwrap().into_temp_path().keep().unwrap();
         std::fs::write(&path, text).unwrap();
         path
     }
 
-    /// Runs a command as a user who logs in.
+    /// Runs a native command against the SASL listener.
     pub fn as_user(&self, words: &[&str], properties: &str) -> Ran {
         let mut command = logbus(words);
         ran(command.args(["-b", &self.sasl(), "--command-config"]).arg(self.file(properties)).output().unwrap())
     }
 
-    /// Runs a Kafka-named tool as a user who logs in.
+    /// Runs a Kafka-named tool against the SASL listener.
     pub fn tool_as(&self, words: &[&str], properties: &str) -> Ran {
         let mut command = logbus(words);
         let server = ["--bootstrap-server", &self.sasl(), "--command-config"];
         ran(command.args(server).arg(self.file(properties)).output().unwrap())
     }
 
-    /// Runs a command where nobody has to log in.
+    /// Runs a command against the listener without authentication.
     pub fn admin(&self, words: &str) {
         let server = format!("127.0.0.1:{}", self.plain_port);
         let mut command = logbus(words.split(' '));
@@ -169,7 +171,7 @@ impl Server {
         assert_eq!(done.code, 0, "{words}\n{}{}", done.out, done.err);
     }
 
-    /// Gives a user a password for SCRAM.
+    /// Sets the SCRAM password of a user.
     pub fn set_password(&self, mechanism: &str, user: &str, password: &str) {
         let server = format!("127.0.0.1:{}", self.plain_port);
         let short = mechanism.trim_start_matches("SCRAM-").to_ascii_lowercase();
@@ -177,7 +179,7 @@ impl Server {
         assert_eq!(done.code, 0, "{}{}", done.out, done.err);
     }
 
-    /// What it has logged so far.
+    /// Returns the server's log so far.
     pub fn log(&self) -> String {
         match &self.process {
             Process::Logbus(broker) => broker.log(),
@@ -185,7 +187,7 @@ impl Server {
         }
     }
 
-    /// The log of a logbus, once a text is in it.
+    /// Returns the server's log. For logbus, first waits until it contains `text`.
     pub fn log_with(&self, text: &str) -> String {
         match &self.process {
             Process::Logbus(broker) => broker.log_with(text),

@@ -1,4 +1,4 @@
-//! One connection, spoken to frame by frame: also what no client would say.
+//! A connection that is driven frame by frame, so that it can send what no real client would.
 
 use std::io::{Read as _, Write as _};
 use std::net::{Shutdown, TcpStream};
@@ -24,13 +24,13 @@ impl Wire {
         Wire(stream)
     }
 
-    /// Sends a frame; the other end may be gone.
+    /// Sends a frame. Ignores errors, because the peer may have closed the connection.
     pub fn say(&mut self, frame: &[u8]) {
         let len = u32::try_from(frame.len()).unwrap().to_be_bytes();
         let _ = self.0.write_all(&[&len[..], frame].concat());
     }
 
-    /// The next frame; none when the connection has ended.
+    /// Returns the next frame, or `None` if the connection is closed.
     pub fn hear(&mut self) -> Option<Bytes> {
         let mut len = [0; 4];
         self.read(&mut len)?;
@@ -42,12 +42,14 @@ impl Wire {
     fn read(&mut self, into: &mut [u8]) -> Option<()> {
         match self.0.read_exact(into) {
             Ok(()) => Some(()),
-            Err(e) if e.kind() == std::io::ErrorKind::WouldBlock => panic!("neither an answer nor an end"),
+            Err(e) if e.kind() == std::io::ErrorKind::WouldBlock => {
+                panic!("the server neither responded nor closed the connection")
+            }
             Err(_) => None,
         }
     }
 
-    /// The answer to a request; none when the connection ended instead.
+    /// Sends a request and returns the response, or `None` if the server closed the connection.
     pub fn ask<R: Request>(&mut self, request: &R, version: i16) -> Option<R::Response> {
         let mut frame = Writer::new();
         let header = RequestHeader { api_key: R::KEY.code(), api_version: version, correlation_id: 7, client_id: None };
@@ -59,19 +61,20 @@ impl Wire {
         Some(R::Response::read(&mut answer, version).unwrap())
     }
 
-    /// Whether nothing is answered any more.
+    /// Returns whether the server has closed the connection.
     pub fn is_over(&mut self) -> bool {
         self.say(&[0; 16]);
         self.hear().is_none()
     }
 
-    /// Says that nothing more comes, and waits until the other end says so, too.
+    /// Shuts down the write side and waits until the peer closes the connection.
     pub fn finish(mut self) {
         let _ = self.0.shutdown(Shutdown::Write);
         let _ = self.0.read_to_end(&mut Vec::new());
     }
 
-    /// The handshake's answer as text: its code and the mechanisms, which Kafka has in no order.
+    /// Sends a SaslHandshake and returns the response as text. The mechanisms are sorted, because Kafka returns them in
+    /// arbitrary order.
     pub fn handshake(&mut self, mechanism: &str, version: i16) -> String {
         let answer = self.ask(&SaslHandshakeRequest { mechanism: mechanism.to_owned() }, version);
         let Some(mut answer) = answer else { return "closed".to_owned() };
@@ -79,18 +82,18 @@ impl Wire {
         format!("{answer:?}")
     }
 
-    /// Sends a message of a mechanism, and gives the answer.
+    /// Sends a SASL message and returns the response.
     pub fn authenticate(&mut self, message: Vec<u8>) -> SaslAuthenticateResponse {
-        self.ask(&SaslAuthenticateRequest { auth_bytes: message.into() }, 2).expect("an answer")
+        self.ask(&SaslAuthenticateRequest { auth_bytes: message.into() }, 2).expect("a response")
     }
 
-    /// Logs in by PLAIN.
+    /// Authenticates with PLAIN.
     pub fn plain(&mut self, user: &str, password: &str) -> SaslAuthenticateResponse {
         self.handshake("PLAIN", 1);
         self.authenticate(format!("\0{user}\0{password}").into_bytes())
     }
 
-    /// Logs in by SCRAM; the last answer, whichever that is.
+    /// Authenticates with SCRAM and returns the last response, whether it is a success or a failure.
     pub fn scram(
         &mut self,
         mechanism: ScramMechanism,

@@ -7,7 +7,7 @@ import javax.security.auth.login.AppConfigurationEntry;
 import org.apache.kafka.common.security.oauthbearer.BrokerJwtValidator;
 import org.apache.kafka.common.security.oauthbearer.OAuthBearerToken;
 
-/** Judges the tokens in a file, one a line, by the keys at an address: what Kafka's broker does with them. */
+/** Validates the tokens in a file, one per line, against the keys at a JWKS URL, as Kafka's broker does. */
 public class CheckTokens {
     public static void main(String[] args) throws Exception {
         var module = new AppConfigurationEntry("none", AppConfigurationEntry.LoginModuleControlFlag.REQUIRED, Map.of());

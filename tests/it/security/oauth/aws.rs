@@ -1,4 +1,4 @@
-//! `AWS_MSK_IAM`, with a broker of the test that judges the signature.
+//! `AWS_MSK_IAM`, against a mock broker that lets the test verify the signature.
 
 use std::sync::{Arc, Mutex};
 
@@ -13,7 +13,7 @@ use logbus::wire::messages::sasl_handshake::{SaslHandshakeRequest, SaslHandshake
 
 use crate::support::harness::{Ran, logbus, ran};
 
-/// A broker that takes every login with the answer that the test gives, and keeps what it was shown.
+/// A mock broker that accepts every authentication with a fixed response, and records the SASL messages.
 pub(super) struct Listener {
     pub(super) address: String,
     shown: Arc<Mutex<Vec<(String, Bytes)>>>,
@@ -42,7 +42,7 @@ impl Listener {
         Listener { address, shown, _runtime: runtime }
     }
 
-    /// A tool that logs in and shows what the broker speaks, with these settings, an environment and the files of `~/.aws`.
+    /// Runs `brokers api-versions` with the given config and environment. `home` contains the `.aws` directory.
     fn run(&self, settings: &str, environment: &[(&str, &str)], home: &std::path::Path) -> Ran {
         let file = home.join("client.properties");
         std::fs::write(&file, settings).unwrap();
@@ -54,11 +54,11 @@ impl Listener {
         ran(command.envs(environment.iter().copied()).output().unwrap())
     }
 
-    /// Whether all that was shown was made with a key in the last quarter of an hour.
+    /// Returns whether every recorded message is one that `expected` produces for a time in the last 15 minutes.
     fn was_shown(&self, mechanism: &str, made: impl Fn(&str, TimestampMs) -> Vec<u8>) -> bool {
         let shown = std::mem::take(&mut *self.shown.lock().unwrap());
         let now = TimestampMs::now();
-        // By the first name, and by the one in its metadata.
+        // The client signs for the bootstrap host name and for the host in the metadata.
         let is_made = |message: &Bytes| {
             ["localhost", "127.0.0.1"].iter().any(|host| (0..900).any(|ago| made(host, now + -1000 * ago) == *message))
         };
@@ -82,7 +82,7 @@ fn key(id: &str, session: Option<&str>) -> AwsKey {
 }
 
 #[test]
-fn tools_log_in_to_amazon_msk_with_the_keys_at_hand() {
+fn tools_authenticate_to_amazon_msk_with_the_available_credentials() {
     let listener = Listener::start(ACKNOWLEDGED);
     let home = tempfile::tempdir().unwrap();
     let own = home.path().join(".aws");
@@ -112,9 +112,9 @@ fn tools_log_in_to_amazon_msk_with_the_keys_at_hand() {
 
     for (options, environment, said) in [
         ("", &[][..], "there is no profile default in ~/.aws"),
-        ("awsRoleArn=\"arn:aws:iam::1:role/x\"", &environment[..], "awsRoleArn has AWS STS asked for a key"),
+        ("awsRoleArn=\"arn:aws:iam::1:role/x\"", &environment[..], "awsRoleArn requires a call to AWS STS"),
         ("awsProfileName=\"assumed\"", &environment[..], "cannot use awsProfileName=assumed: role_arn"),
-        ("", &environment[..3], "localhost has no region in its name: set AWS_REGION"),
+        ("", &environment[..3], "the host name localhost contains no region: set AWS_REGION"),
     ] {
         let done = listener.run(&iam(options), environment, home.path());
         assert!(done.code != 0 && done.err.contains(said), "{options}: {}{}", done.out, done.err);
@@ -123,12 +123,12 @@ fn tools_log_in_to_amazon_msk_with_the_keys_at_hand() {
 }
 
 #[test]
-fn a_listener_that_is_not_amazons_is_not_believed() {
+fn a_response_that_is_not_from_amazon_msk_is_rejected() {
     let listener = Listener::start("welcome");
     let home = tempfile::tempdir().unwrap();
     let environment = [("AWS_ACCESS_KEY_ID", "ENV"), ("AWS_SECRET_ACCESS_KEY", "secret"), ("AWS_REGION", "us-east-1")];
     let done = listener.run(&iam(""), &environment, home.path());
-    assert!(done.code != 0 && done.err.contains("does not acknowledge the login as Amazon MSK does"), "{}", done.err);
+    assert!(done.code != 0 && done.err.contains("its response is not an Amazon MSK acknowledgement"), "{}", done.err);
 }
 
 #[test]

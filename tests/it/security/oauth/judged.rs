@@ -1,4 +1,4 @@
-//! Tokens of every kind, judged by logbus and by the class that Kafka's broker asks.
+//! Tokens of every kind, validated by both logbus and Kafka's `BrokerJwtValidator`.
 
 use std::collections::BTreeMap;
 use std::process::Stdio;
@@ -17,10 +17,10 @@ use crate::support::apache_kafka::{class_path, java, with_classes_of};
 use super::kafka::allowing;
 use super::provider::{Provider, keys, private_key};
 
-/// What both forgive of a clock: so much that a verdict does not change while the test runs.
+/// The clock skew that both validators allow. It is large enough that no verdict changes while the test runs.
 const SKEW_SECONDS: i64 = 900;
 
-/// Signs with one of the keys in [`all_keys`], or not at all.
+/// Signs tokens with one of the keys in [`Signer::keys`].
 struct Signer {
     rsa: RsaKeyPair,
     ec: EcdsaKeyPair,
@@ -42,7 +42,7 @@ impl Signer {
         let point = self.ec.public_key().as_ref();
         let (x, y) = (base64_url(&point[1..33]), base64_url(&point[33..]));
         let list = set["keys"].as_array_mut().unwrap();
-        // The algorithm of the RSA key would leave some of its signatures out where several keys fit.
+        // With its `alg` set, the RSA key would be skipped for some algorithms when several keys match.
         list[0].as_object_mut().unwrap().remove("alg");
         list.push(json!({"kty": "EC", "crv": "P-256", "kid": "second", "x": x, "y": y}));
         list.push(json!({"kty": "new", "kid": "third"}));
@@ -71,7 +71,7 @@ impl Signer {
     }
 }
 
-/// Tokens that differ from a good one in one thing each.
+/// Returns tokens that each differ from a valid token in one respect.
 fn tokens(signer: &Signer, now: i64) -> Vec<(String, String)> {
     let good =
         json!({"sub": "alice", "aud": "kafka", "iss": "https://idp.example", "iat": now - 60, "exp": now + 3600});
@@ -102,7 +102,7 @@ fn tokens(signer: &Signer, now: i64) -> Vec<(String, String)> {
         r#"{"alg":"RS256","kid":"first","cty":"JWT"}"#,
         r#"{"alg":"RS256","kid":"first","typ":"at+jwt","x5t":"abc"}"#,
         "[]",
-        "no JSON",
+        "not JSON",
     ] {
         add(header, signer.token(header, &good.to_string()));
     }
@@ -157,7 +157,7 @@ fn tokens(signer: &Signer, now: i64) -> Vec<(String, String)> {
     add("a claim twice", signer.token(header, &good.to_string().replace("\"iat\"", "\"sub\":\"root\",\"iat\"")));
     add("claims that are a list", signer.token(header, "[1]"));
     add("no claims", signer.token(header, "{}"));
-    add("blanks around it", format!("  {whole}\t"));
+    add("surrounding whitespace", format!("  {whole}\t"));
     add("no signature", format!("{head}.{body}."));
     add("two parts", format!("{head}.{body}"));
     add("four parts", format!("{whole}.{end}"));
@@ -179,12 +179,12 @@ fn judged(checker: &TokenChecker, token: &str) -> String {
     }
 }
 
-/// What can be compared of a verdict: all of one that takes, and of a refusal the numbers of its reasons. Where a claim is of
-/// the right kind the words are Kafka's too; the evaluation time in them is another moment's.
+/// Returns the comparable part of a verdict: all of an acceptance, and the reason codes of a rejection. If a claim has
+/// the right type, the message also matches Kafka's, except that the evaluation time in it differs.
 fn comparable(verdict: &str) -> String {
     let Some(refusal) = verdict.strip_prefix("refuses ") else { return verdict.to_owned() };
     if refusal.contains("long integer overflow") {
-        // What Java says of a number that it did not expect to be so large.
+        // Java's message for a number that overflows.
         return "Could not extract the 'exp' claim from the access token".to_owned();
     }
     let Some((_, details)) = refusal.split_once("Additional details: ") else { return refusal.to_owned() };
@@ -195,8 +195,8 @@ fn comparable(verdict: &str) -> String {
 }
 
 #[test]
-fn tokens_are_judged_as_kafkas_broker_judges_them() {
-    let test = "tokens judged by Kafka's class";
+fn token_validation_matches_apache_kafka() {
+    let test = "token validation by Kafka's validator";
     let Some(libs) = class_path(test) else { return };
     let signer = Signer::new();
     let folder = tempfile::tempdir().unwrap();
@@ -250,7 +250,7 @@ fn checker(url: &str) -> Result<std::sync::Arc<TokenChecker>, String> {
 }
 
 #[test]
-fn a_listener_without_keys_or_permission_does_not_start() {
+fn a_listener_does_not_start_with_a_missing_or_disallowed_jwks_url() {
     let provider = Provider::start();
     let refused = checker(&provider.url("/keys")).unwrap_err();
     assert!(refused.contains("cannot be accessed due to restrictions") && refused.contains("KAFKA_OPTS"), "{refused}");

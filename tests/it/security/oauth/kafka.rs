@@ -1,4 +1,4 @@
-//! An Apache Kafka that takes the tokens of an identity provider.
+//! An Apache Kafka broker that accepts tokens from an identity provider.
 
 use std::process::{Child, Stdio};
 use std::sync::{Arc, Mutex};
@@ -6,24 +6,24 @@ use std::sync::{Arc, Mutex};
 use crate::support::apache_kafka::{class_path, java};
 use crate::support::harness::{collect, free_port, has_live_broker, wait_until};
 
-/// A running one. Its listener for tokens trusts who signs with the keys at an address.
+/// A running broker. Its OAUTHBEARER listener trusts the keys at a JWKS URL.
 pub struct Kafka {
     child: Child,
     _directory: tempfile::TempDir,
-    /// Java's class path.
+    /// The Java class path.
     pub libs: String,
-    /// The port of the listener that asks for a token.
+    /// The port of the OAUTHBEARER listener.
     pub port: u16,
 }
 
-/// Java's system properties that allow addresses and files.
+/// Returns the Java system properties that allow these URLs and files.
 pub fn allowing(urls: &[&str], files: &[&str]) -> String {
     let prefix = "-Dorg.apache.kafka.sasl.oauthbearer.allowed";
     format!("{prefix}.urls={} {prefix}.files={}", urls.join(","), files.join(","))
 }
 
 impl Kafka {
-    /// Formats and starts one; `None`, and a line on stderr, when it is not installed.
+    /// Formats and starts the broker. If Kafka is not installed, prints a line on stderr and returns `None`.
     pub fn start(test: &str, keys: &str) -> Option<Kafka> {
         let libs = class_path(test)?;
         let directory = tempfile::tempdir().unwrap();

@@ -1,4 +1,4 @@
-//! Proxies route a connection by the name in its first message (SNI): the one that the user typed.
+//! Server Name Indication (SNI). Proxies route connections by it, so it must be the host name that the user typed.
 
 use std::io::Read as _;
 use std::net::{TcpListener, TcpStream};
@@ -10,7 +10,7 @@ use logbus::client::security::Tls;
 use crate::support::harness::{logbus, ran};
 use crate::support::tls_front::fixture;
 
-/// A listener that reads who is wanted, and hangs up.
+/// A listener that records the server name in each ClientHello and then closes the connection.
 struct Switchboard {
     port: u16,
     wanted: Arc<Mutex<Vec<Option<String>>>>,
@@ -35,7 +35,7 @@ impl Switchboard {
     }
 }
 
-/// The first message, if it is one of TLS.
+/// Reads the first record and returns it if it is a TLS ClientHello.
 fn client_hello(socket: &mut TcpStream) -> Option<Vec<u8>> {
     let mut head = [0; 5];
     socket.read_exact(&mut head).ok()?;
@@ -44,11 +44,12 @@ fn client_hello(socket: &mut TcpStream) -> Option<Vec<u8>> {
     (head[0] == 22 && record[0] == 1).then_some(record)
 }
 
-/// The extension `server_name` (RFC 6066) of a ClientHello.
+/// Returns the `server_name` extension (RFC 6066) of a ClientHello.
 fn server_name(hello: &[u8]) -> Option<String> {
     let number =
         |at: usize, size: usize| hello[at..at + size].iter().fold(0, |sum, byte| sum << 8 | usize::from(*byte));
-    // Type and length, version, random; then session, cipher suites and compression with their lengths.
+    // Skip the type, length, version and random, then the length-prefixed session id, cipher suites and compression
+    // methods.
     let mut at = 4 + 2 + 32;
     for size in [1, 2, 1] {
         at += size + number(at, size);
@@ -66,7 +67,7 @@ fn server_name(hello: &[u8]) -> Option<String> {
 }
 
 #[test]
-fn the_name_that_was_typed_is_sent_and_an_address_is_not() {
+fn host_names_are_sent_as_typed_and_ip_addresses_are_not_sent() {
     let board = Switchboard::start();
     let mut properties = Properties::default();
     properties.set("ssl.truststore.location", fixture("ca.pem"));
@@ -76,7 +77,7 @@ fn the_name_that_was_typed_is_sent_and_an_address_is_not() {
     for (typed, sent) in [
         ("kafka.example.org:9093", Some("kafka.example.org")),
         ("Kafka.Example.org:9093", Some("Kafka.Example.org")),
-        // RFC 6066 has the name without the dot that ends it.
+        // RFC 6066 requires the name without a trailing dot.
         ("kafka.example.org.:9093", Some("kafka.example.org")),
         ("b-1_alias.internal:9093", Some("b-1_alias.internal")),
         ("broker-1:9093", Some("broker-1")),
@@ -85,7 +86,7 @@ fn the_name_that_was_typed_is_sent_and_an_address_is_not() {
     ] {
         runtime.block_on(async {
             let socket = tokio::net::TcpStream::connect(("127.0.0.1", board.port)).await.unwrap();
-            tls.connect(typed, socket).await.expect_err("it hangs up");
+            tls.connect(typed, socket).await.expect_err("the listener closes the connection");
         });
         assert_eq!(board.take(), [sent.map(str::to_owned)], "{typed}");
     }

@@ -13,10 +13,10 @@ use logbus::model::{TimestampMs, base64_encode};
 
 use crate::support::tls_front::fixture;
 
-/// The id of its key.
+/// The id of the signing key.
 const KEY: &str = "first";
 
-/// What it was asked.
+/// A request that the provider received.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Asked {
     pub path: String,
@@ -25,20 +25,20 @@ pub struct Asked {
     pub body: String,
 }
 
-/// A running one; it ends with the test.
+/// A running provider. It stops when the test process exits.
 pub struct Provider {
     port: u16,
     asked: Arc<Mutex<Vec<Asked>>>,
 }
 
-/// The private key that it and its clients have, alone in its PEM.
+/// Returns the private key that the provider and its clients share, as a PEM with no other blocks.
 pub fn private_key() -> String {
     let text = std::fs::read_to_string(fixture("broker.pem")).unwrap();
     let end = "-----END PRIVATE KEY-----\n";
     text[..text.find(end).unwrap() + end.len()].to_owned()
 }
 
-/// The public half, as it publishes it.
+/// Returns the public key as a JWKS document.
 pub fn keys() -> String {
     let (_, der) = pem::blocks(&private_key()).unwrap().remove(0);
     let pair = RsaKeyPair::from_pkcs8(&der).unwrap();
@@ -47,7 +47,7 @@ pub fn keys() -> String {
     json!({ "keys": [key] }).to_string()
 }
 
-/// A token that it signs, with the claims that Kafka's rules ask for.
+/// Returns a signed token with the claims that Kafka requires.
 pub fn token(subject: &str, audience: &str, seconds: i64) -> String {
     let object = |value: serde_json::Value| -> Object { value.as_object().unwrap().clone() };
     let assertion = Assertion {
@@ -62,8 +62,12 @@ pub fn token(subject: &str, audience: &str, seconds: i64) -> String {
 }
 
 impl Provider {
-    /// Starts one. `/token` gives tokens for Kafka to the client `id` with the secret `a/secret`, and to who signs an
-    /// assertion with the private key; `/other` gives tokens for somebody else; `/keys` has the public key.
+    /// Starts a provider with these endpoints:
+    ///
+    /// - `/token` issues tokens for Kafka, to the client `id` with the secret `a/secret` or to a client that signs an
+    ///   assertion with the private key.
+    /// - `/other` issues tokens for another audience.
+    /// - `/keys` serves the public key.
     pub fn start() -> Provider {
         let listener = TcpListener::bind("127.0.0.1:0").unwrap();
         let port = listener.local_addr().unwrap().port();
@@ -78,17 +82,17 @@ impl Provider {
         Provider { port, asked }
     }
 
-    /// `host:port`.
+    /// Returns `host:port`.
     pub fn address(&self) -> String {
         format!("127.0.0.1:{}", self.port)
     }
 
-    /// The address of a path.
+    /// Returns the URL of `path`.
     pub fn url(&self, path: &str) -> String {
         format!("http://{}{path}", self.address())
     }
 
-    /// What it was asked for since the last time, but for its keys.
+    /// Returns the requests since the last call, except those for `/keys`.
     pub fn asked(&self) -> Vec<Asked> {
         let all = std::mem::take(&mut *self.asked.lock().unwrap());
         all.into_iter().filter(|asked| asked.path != "/keys").collect()
@@ -125,7 +129,7 @@ fn answer(asked: &Asked) -> (u16, String) {
     let audience = match asked.path.as_str() {
         "/keys" => return (200, keys()),
         "/token" => "kafka",
-        "/other" => "somebody else",
+        "/other" => "another audience",
         _ => return (404, String::new()),
     };
     let basic = format!("Basic {}", base64_encode(b"id:a/secret"));
@@ -135,7 +139,7 @@ fn answer(asked: &Asked) -> (u16, String) {
         .find_map(|pair| pair.strip_prefix("client_assertion=").or_else(|| pair.strip_prefix("assertion=")));
     let is_known = asked.authorization.as_deref() == Some(&basic) || assertion.is_some_and(is_signed_by_client);
     if !is_known {
-        return (401, json!({"error": "invalid_client", "error_description": "who is that?"}).to_string());
+        return (401, json!({"error": "invalid_client", "error_description": "unknown client"}).to_string());
     }
     (
         200,
@@ -143,7 +147,7 @@ fn answer(asked: &Asked) -> (u16, String) {
     )
 }
 
-/// What a client signs is for this provider, and its key has no id.
+/// Returns whether a client assertion is valid for this provider. The client's key has no id.
 fn is_signed_by_client(assertion: &str) -> bool {
     let rules = TokenRules::from_settings(|name| {
         let value = match name {

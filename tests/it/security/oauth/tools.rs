@@ -1,4 +1,5 @@
-//! The tools log in with tokens that an identity provider gives them, at a broker that checks those by its keys.
+//! The tools authenticate with tokens from an identity provider, to a broker that verifies them with the provider's
+//! keys.
 
 use std::io::Write as _;
 
@@ -11,7 +12,7 @@ use super::provider::{Asked, Provider, private_key, token};
 
 const MODULE: &str = "org.apache.kafka.common.security.oauthbearer.OAuthBearerLoginModule required";
 
-/// Settings of a client that asks `url` for its tokens.
+/// Returns the config of a client that requests its tokens from `url`.
 pub(super) fn asking(url: &str, module: &str, more: &str) -> String {
     format!(
         "security.protocol=SASL_PLAINTEXT\nsasl.mechanism=OAUTHBEARER\nsasl.jaas.config={MODULE} {module};\n\
@@ -26,7 +27,7 @@ pub(super) fn file(text: &str) -> tempfile::NamedTempFile {
     file
 }
 
-/// One tool of ours.
+/// Runs a logbus command.
 fn run(words: &[&str], port: u16, properties: &str, options: &str) -> Ran {
     let properties = file(properties);
     let mut command = logbus(words);
@@ -40,10 +41,10 @@ pub(super) const SECRET: &str = "sasl.oauthbearer.client.credentials.client.id=i
                       sasl.oauthbearer.client.credentials.client.secret=a/secret\n";
 
 #[test]
-fn tools_log_in_with_tokens_of_a_provider_as_kafkas_own_do() {
+fn tools_get_tokens_from_a_provider_like_apache_kafka_tools() {
     let provider = Provider::start();
     let keys = provider.url("/keys");
-    let Some(kafka) = Kafka::start("tokens of a provider", &keys) else { return };
+    let Some(kafka) = Kafka::start("tokens from a provider", &keys) else { return };
     let (good, other, gone) = (provider.url("/token"), provider.url("/other"), provider.url("/gone"));
     let secure = free_port();
     let _front = TlsFront::start(secure, "broker.pem", provider.address());
@@ -62,12 +63,15 @@ fn tools_log_in_with_tokens_of_a_provider_as_kafkas_own_do() {
     let templated = format!("sasl.oauthbearer.assertion.template.file={template}\n");
     let bearer = "sasl.oauthbearer.jwt.retriever.class=\
                   org.apache.kafka.common.security.oauthbearer.JwtBearerJwtRetriever\n";
-    // Each way asks the provider for the same as Kafka's own client does, and the broker takes what it gives.
+    // With each method, logbus sends the provider the same request as Kafka's client, and the broker accepts the token.
     for (name, properties) in [
         ("a secret", asking(&good, "", &format!("{SECRET}sasl.oauthbearer.scope=kafka\n"))),
-        ("a secret of the module", asking(&good, "clientId=\"id\" clientSecret=\"a/secret\" scope=\"kafka\"", "")),
-        ("an assertion for the secret", asking(&good, "", &format!("{signed}{subject}"))),
-        ("an assertion for a token", asking(&good, "", &format!("{signed}{templated}{bearer}"))),
+        (
+            "a secret in the login module",
+            asking(&good, "clientId=\"id\" clientSecret=\"a/secret\" scope=\"kafka\"", ""),
+        ),
+        ("a client assertion", asking(&good, "", &format!("{signed}{subject}"))),
+        ("a JWT bearer grant", asking(&good, "", &format!("{signed}{templated}{bearer}"))),
     ] {
         let own = run(LIST, kafka.port, &properties, &options);
         assert_eq!(own.code, 0, "{name}: {}{}", own.out, own.err);
@@ -86,7 +90,7 @@ fn tools_log_in_with_tokens_of_a_provider_as_kafkas_own_do() {
         assert_eq!(own.into_iter().map(without_assertion).collect::<Vec<_>>(), theirs, "{name}");
     }
 
-    // Whoever is trusted for the brokers is so for the provider, and the module's own settings go before that.
+    // The truststore for the brokers also applies to the provider, unless the login module has its own.
     let trusting = format!("ssl.truststore.location={}\nssl.truststore.type=PEM\n", fixture("ca.pem"));
     let of_module =
         format!("ssl.truststore.location=\"{}\" ssl.truststore.password=\"changeit\"", fixture("trust.p12"));
@@ -96,22 +100,27 @@ fn tools_log_in_with_tokens_of_a_provider_as_kafkas_own_do() {
     }
 
     for (name, properties, options, said) in [
-        ("a strange authority", asking(&over_tls, "", SECRET), &options, "is not signed by anybody who is trusted"),
+        ("an untrusted CA", asking(&over_tls, "", SECRET), &options, "is not signed by a trusted CA"),
         (
             "a wrong secret",
             asking(&good, "clientId=id clientSecret=wrong", ""),
             &options,
-            "it answered 401: invalid_client - who is that?",
+            "HTTP status 401: invalid_client - unknown client",
         ),
-        ("a wrong address", asking(&gone, "", SECRET), &options, "it answered 404"),
-        ("a token for somebody else", asking(&other, "", SECRET), &options, "{\"status\":\"invalid_token\"}"),
-        ("no permission", asking(&good, "", SECRET), &String::new(), "cannot be accessed due to restrictions"),
+        ("a wrong URL", asking(&gone, "", SECRET), &options, "HTTP status 404"),
+        ("a token for another audience", asking(&other, "", SECRET), &options, "{\"status\":\"invalid_token\"}"),
+        (
+            "a URL that is not allowed",
+            asking(&good, "", SECRET),
+            &String::new(),
+            "cannot be accessed due to restrictions",
+        ),
     ] {
         let done = run(LIST, kafka.port, &properties, options);
         assert!(done.code != 0 && done.err.contains(said), "{name}: {}{}", done.out, done.err);
     }
 
-    // One token serves all connections of a process.
+    // All connections of a process share one token.
     let properties = asking(&good, "", SECRET);
     assert_eq!(run(&["topics", "create", "clicks", "-b"], kafka.port, &properties, &options).code, 0);
     provider.asked();
@@ -119,13 +128,13 @@ fn tools_log_in_with_tokens_of_a_provider_as_kafkas_own_do() {
     assert_eq!(written.code, 0, "{}{}", written.out, written.err);
     assert_eq!(provider.asked().len(), 1);
 
-    // A file has one as well.
+    // The token can also come from a file.
     let stored = file(&token("alice", "kafka", 600));
     let url = format!("file://{}", stored.path().display());
     assert_eq!(run(LIST, kafka.port, &asking(&url, "", ""), "").code, 0);
 }
 
-/// The same with no more of an assertion than that there is one: its times and its signature are its own.
+/// Removes the value of the assertion from a request, because its timestamps and signature differ every time.
 fn without_assertion(asked: Asked) -> Asked {
     let pairs = asked.body.split('&').map(|pair| match pair.split_once("assertion=") {
         Some((before, _)) => format!("{before}assertion="),

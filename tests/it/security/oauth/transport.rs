@@ -89,7 +89,7 @@ fn a_provider_behind_tls_must_have_a_trusted_certificate_for_its_name() {
     let provider = Provider::start();
     for (certificate, root, cause) in [
         ("elsewhere.pem", "ca.pem", "is for kafka.example.org, not for localhost"),
-        ("broker.pem", "compat/roots.pem", "is not signed by anybody who is trusted"),
+        ("broker.pem", "compat/roots.pem", "is not signed by a trusted CA"),
     ] {
         let port = free_port();
         let _front = TlsFront::start(port, certificate, provider.address());
@@ -106,6 +106,6 @@ fn the_timeout_option_bounds_the_wait_for_a_silent_provider() {
     let silent = TcpListener::bind("127.0.0.1:0").unwrap();
     let url = format!("http://{}/token", silent.local_addr().unwrap());
     let outcome = run("topics list --timeout 3s", &url, "", "", &[]);
-    let expected = format!("cannot get a token from {url}: no answer within 3s");
+    let expected = format!("cannot get a token from {url}: no response within 3s");
     assert!(outcome.code != 0 && outcome.err.contains(&expected), "{outcome:?}");
 }

@@ -45,7 +45,7 @@ fn listeners_and_the_admin_daemon_accept_v1_and_p521_and_explain_sha1() {
     };
     assert!(wait_until(|| metrics("v1-client.pem").code == 0), "{:?}", metrics("v1-client.pem"));
     assert_ne!(metrics("v1-untrusted.pem").code, 0);
-    node.says("no CA in the trust store issued the certificate");
+    node.says("no CA in the truststore issued the certificate");
 
     if Command::new("openssl").arg("version").output().is_err() {
         return skip("listeners_and_the_admin_daemon_accept_v1_and_p521_and_explain_sha1", "no openssl");

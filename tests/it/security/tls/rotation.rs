@@ -1,14 +1,14 @@
-//! Certificates that are replaced while a broker runs.
+//! Certificate rotation on a running broker.
 
 use super::*;
 
-/// An authority of a test's own.
+/// A certificate authority for one test.
 pub(super) struct Authority {
     directory: tempfile::TempDir,
 }
 
 impl Authority {
-    /// Makes one; `None`, and a line on stderr, without openssl.
+    /// Creates a CA. If openssl is not installed, prints a line on stderr and returns `None`.
     pub(super) fn new(test: &str) -> Option<Authority> {
         if Command::new("openssl").arg("version").output().is_err() {
             skip(test, "no openssl");
@@ -31,7 +31,8 @@ impl Authority {
         assert_eq!(ran.code, 0, "{words}\n{}", ran.err);
     }
 
-    /// The path of a PEM file with a new key, its certificate for `localhost`, and the authority's.
+    /// Writes a PEM file with a new key, its certificate for `localhost` and the CA certificate. Returns the file's
+    /// path.
     pub(super) fn sign(&self, file: &str, owner: &str, days: u32) -> String {
         fs::write(self.path("names"), "subjectAltName=DNS:localhost,IP:127.0.0.1\n").unwrap();
         self.openssl(&format!("req -subj /O=Test/CN={owner} -keyout {file}.key -out {file}.csr"));
@@ -45,14 +46,14 @@ impl Authority {
     }
 }
 
-/// The first certificate of a PEM file.
+/// Returns the first certificate in a PEM file.
 fn certificate_in(file: &str) -> String {
     let text = fs::read_to_string(file).unwrap();
     let from = text.find("-----BEGIN CERTIFICATE").unwrap();
     text[from..].split("-----END").next().unwrap().to_owned()
 }
 
-/// Whether new connections are shown the first certificate of a file.
+/// Returns whether the broker presents the first certificate in `file` to new connections.
 fn shows(port: u16, file: &str) -> bool {
     let shown = feed(Command::new("openssl").args(["s_client", "-connect", &format!("localhost:{port}")]), "");
     shown.out.contains(&certificate_in(file))
@@ -65,7 +66,7 @@ fn certificates_are_replaced_while_clients_stay_connected() {
     let other = authority.sign("other", "somebody", 30);
     let store_file = authority.path("store.pem");
     let put = |file: &str| {
-        // As tools that renew certificates do it.
+        // Replace the file atomically, as certificate renewal tools do.
         fs::copy(file, authority.path("store.new")).unwrap();
         fs::rename(authority.path("store.new"), &store_file).unwrap();
     };
@@ -87,14 +88,14 @@ fn certificates_are_replaced_while_clients_stay_connected() {
     assert!(wait_until(|| shows(port, &second)), "{}", node.log());
     assert!(still_answers());
 
-    // One that cannot be read, and one of somebody else, leave the old one in force.
+    // After an unreadable file or a certificate with another subject, the previous certificate stays in use.
     fs::write(&store_file, "nothing").unwrap();
-    node.says("the old ones stay in force");
+    node.says("keeping the previous one");
     assert!(shows(port, &second) && still_answers());
     put(&other);
-    node.says("ssl.allow.dn.changes=true would take it");
+    node.says("set ssl.allow.dn.changes=true to allow this");
     assert!(shows(port, &second));
-    assert_eq!(node.log().matches("the old ones stay in force").count(), 2, "each is told once");
+    assert_eq!(node.log().matches("keeping the previous one").count(), 2, "each failure must be logged once");
 
     let setting = format!("listener.name.ssl.ssl.keystore.location={third}");
     let address = format!("localhost:{port}");

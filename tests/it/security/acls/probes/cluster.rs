@@ -1,4 +1,4 @@
-//! The cluster as a whole: its rights, users, disks and assignments, asked of a broker.
+//! Cluster-level requests to a broker: ACLs, users, log directories and reassignments.
 
 use logbus::broker::runtime::origin::Face::Broker;
 use logbus::model::acl::{Operation, PatternType, Permission, ResourceType};
@@ -40,10 +40,10 @@ use logbus::wire::messages::update_features::UpdateFeaturesRequest;
 
 use super::{Probe, by_right, codes, probe, seen};
 
-/// The id of another cluster: what would change the quorum goes no further.
+/// The id of another cluster, so that requests that would change the quorum are rejected.
 pub const ELSEWHERE: &str = "AAAAAAAAAAAAAAAAAAAAAA";
 
-/// Entries about a user whom nobody knows.
+/// Returns a filter for the ACLs of an unknown user.
 pub fn entries_of_nobody() -> DeleteAclsFilter {
     DeleteAclsFilter {
         resource_type_filter: ResourceType::Any.code(),
@@ -56,7 +56,7 @@ pub fn entries_of_nobody() -> DeleteAclsFilter {
     }
 }
 
-/// An entry that does no harm.
+/// Returns a request that creates an ACL with no effect on the test.
 pub fn harmless_entry() -> CreateAclsRequest {
     let creation = AclCreation {
         resource_type: ResourceType::Group.code(),
@@ -70,13 +70,13 @@ pub fn harmless_entry() -> CreateAclsRequest {
     CreateAclsRequest { creations: vec![creation] }
 }
 
-/// Deletes the password of a user whom nobody knows.
+/// Returns a request that deletes the SCRAM credential of an unknown user.
 pub fn unknown_user() -> AlterUserScramCredentialsRequest {
     let deletions = vec![ScramCredentialDeletion { name: "nobody".into(), mechanism: 1 }];
     AlterUserScramCredentialsRequest { deletions, ..AlterUserScramCredentialsRequest::default() }
 }
 
-/// Asks whether a user may get a quota.
+/// Returns a request that only validates a user quota.
 pub fn try_quota() -> AlterClientQuotasRequest {
     let user = AlterClientQuotasRequestEntityData { entity_type: "user".into(), entity_name: Some("nobody".into()) };
     let op = OpData { key: "producer_byte_rate".into(), value: 1e9, remove: false };
@@ -84,27 +84,27 @@ pub fn try_quota() -> AlterClientQuotasRequest {
     AlterClientQuotasRequest { entries, validate_only: true }
 }
 
-/// An election that is not needed.
+/// Returns a request for an election that is not needed.
 pub fn elect() -> ElectLeadersRequest {
     let topic_partitions = Some(vec![TopicPartitions { topic: "m-topic".into(), partitions: vec![0] }]);
     ElectLeadersRequest { election_type: 0, topic_partitions, timeout_ms: 30_000 }
 }
 
-/// Gives up a reassignment that there is not.
+/// Returns a request that cancels a nonexistent reassignment.
 pub fn cancel() -> AlterPartitionReassignmentsRequest {
     let partitions = vec![ReassignablePartition { partition_index: 0, replicas: None }];
     let topics = vec![ReassignableTopic { name: "m-topic".into(), partitions }];
     AlterPartitionReassignmentsRequest { topics, ..AlterPartitionReassignmentsRequest::default() }
 }
 
-/// Asks for the one partition of the quorum.
+/// Returns a request that describes the metadata partition.
 pub fn quorum() -> DescribeQuorumRequest {
     let partitions = vec![DescribeQuorumRequestPartitionData { partition_index: 0 }];
     let topics = vec![DescribeQuorumRequestTopicData { topic_name: "__cluster_metadata".into(), partitions }];
     DescribeQuorumRequest { topics }
 }
 
-/// Lists all entries.
+/// Returns a request that lists the ACLs of an unknown user.
 pub fn describe_acls() -> DescribeAclsRequest {
     DescribeAclsRequest {
         resource_type_filter: ResourceType::Any.code(),
@@ -117,7 +117,6 @@ pub fn describe_acls() -> DescribeAclsRequest {
     }
 }
 
-/// Requests of this family.
 pub fn probes() -> Vec<Probe> {
     vec![
         probe(Broker, 1, "plain", |_| SaslHandshakeRequest { mechanism: "PLAIN".into() }),
@@ -155,7 +154,7 @@ pub fn probes() -> Vec<Probe> {
             2,
             "rights",
             |_| DescribeClusterRequest { include_cluster_authorized_operations: true, ..Default::default() },
-            |answer| format!("{}:{}", codes(answer), answer.cluster_authorized_operations),
+            |response| format!("{}:{}", codes(response), response.cluster_authorized_operations),
         ),
         probe(Broker, 0, "unknown", |_| UnregisterBrokerRequest { broker_id: 99 }),
         probe(Broker, 0, "unknown", |_| UnregisterControllerRequest { controller_id: 99 }),

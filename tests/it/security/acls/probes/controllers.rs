@@ -1,4 +1,4 @@
-//! What nodes ask controllers, and clients that go to them straight.
+//! Requests to a controller, from other nodes and from clients that connect to it directly.
 
 use bytes::Bytes;
 use logbus::broker::runtime::origin::Face::Controller;
@@ -41,7 +41,7 @@ use super::cluster::{
 use super::{Probe, by_right, codes, probe, seen};
 use crate::security::acls::rules::CLIENT;
 
-/// What a broker would pass on for somebody.
+/// Wraps a request in an envelope, as a broker does when it forwards the request for `user`.
 fn envelope<R: Request>(request: &R, version: i16, user: &str) -> EnvelopeRequest {
     let mut data = Writer::new();
     let client_id = Some("client".to_owned());
@@ -60,7 +60,7 @@ fn envelope<R: Request>(request: &R, version: i16, user: &str) -> EnvelopeReques
     }
 }
 
-/// The error of an envelope, or those of the answer inside.
+/// Returns a function that reports the envelope's error, or the errors of the enclosed response.
 fn inside<R: Request>(version: i16) -> impl Fn(&EnvelopeResponse) -> String {
     move |answer| match &answer.response_data {
         None => format!("envelope:{}", answer.error_code),
@@ -78,7 +78,6 @@ fn create(name: &str) -> CreateTopicsRequest {
     CreateTopicsRequest { topics: vec![topic], timeout_ms: 30_000, validate_only: true }
 }
 
-/// Requests of this family.
 pub fn probes() -> Vec<Probe> {
     vec![
         probe(Controller, 12, "elsewhere", |_| {
@@ -160,7 +159,7 @@ pub fn probes() -> Vec<Probe> {
                 endpoint_type: 2,
                 ..Default::default()
             },
-            |answer| format!("{}:{}", codes(answer), answer.cluster_authorized_operations),
+            |response| format!("{}:{}", codes(response), response.cluster_authorized_operations),
         ),
         probe(Controller, 4, "elsewhere", |_| BrokerRegistrationRequest {
             broker_id: 99,

@@ -22,7 +22,7 @@ use logbus::wire::messages::sync_group::SyncGroupRequest;
 
 use super::{Probe, codes, join, probe, seen};
 
-/// A commit of whoever is no member, to a group and topics that may be there or not.
+/// Returns an offset commit from a non-member. The group and the topics need not exist.
 pub fn commit(names: &[&str], topic_id: Uuid) -> OffsetCommitRequest {
     let partition = OffsetCommitRequestPartition { committed_offset: 0, ..OffsetCommitRequestPartition::default() };
     let topic =
@@ -43,7 +43,6 @@ fn offsets_of(topics: Option<Vec<OffsetFetchRequestTopics>>) -> OffsetFetchReque
     OffsetFetchRequest { groups: vec![group], ..OffsetFetchRequest::default() }
 }
 
-/// Requests of this family.
 pub fn probes() -> Vec<Probe> {
     let group_id = || "m-group".to_owned();
     let asked =
@@ -66,8 +65,8 @@ pub fn probes() -> Vec<Probe> {
             8,
             "all",
             |_| offsets_of(None),
-            |answer| {
-                format!("{}:{}", codes(answer), answer.groups.iter().map(|group| group.topics.len()).sum::<usize>())
+            |response| {
+                format!("{}:{}", codes(response), response.groups.iter().map(|group| group.topics.len()).sum::<usize>())
             },
         ),
         probe(Broker, 3, "group", |_| find(0, "m-group")),
@@ -106,11 +105,11 @@ pub fn probes() -> Vec<Probe> {
                 groups: vec!["m-group".into(), "m-none".into()],
                 include_authorized_operations: true,
             },
-            |answer| {
+            |response| {
                 let group = |group: &logbus::wire::messages::describe_groups::DescribedGroup| {
                     format!("{}:{}", group.error_code, group.authorized_operations)
                 };
-                join(answer.groups.iter().map(group))
+                join(response.groups.iter().map(group))
             },
         ),
         seen(
@@ -118,7 +117,9 @@ pub fn probes() -> Vec<Probe> {
             4,
             "all",
             |_| ListGroupsRequest::default(),
-            |answer| join([codes(answer)].into_iter().chain(answer.groups.iter().map(|group| group.group_id.clone()))),
+            |response| {
+                join([codes(response)].into_iter().chain(response.groups.iter().map(|group| group.group_id.clone())))
+            },
         ),
         probe(Broker, 2, "unknown", |_| DeleteGroupsRequest { groups_names: vec!["m-none".into()] }),
         probe(Broker, 0, "both", move |_| {

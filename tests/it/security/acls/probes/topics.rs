@@ -1,4 +1,4 @@
-//! Topics, their records and their settings.
+//! Topics, their records and their configs.
 
 use logbus::broker::runtime::origin::Face::Broker;
 use logbus::model::{TimestampMs, Uuid};
@@ -57,7 +57,7 @@ fn metadata(topics: Option<&[(Option<&str>, Uuid)]>, creates: bool) -> MetadataR
     }
 }
 
-/// The topics of the test with their errors and rights, and the rights on the cluster.
+/// Summarizes the test's topics with their errors and authorized operations, and the cluster's authorized operations.
 fn see_metadata(answer: &MetadataResponse) -> String {
     let mut topics: Vec<String> = answer
         .topics
@@ -92,7 +92,7 @@ fn see_deleted(answer: &DeleteTopicsResponse) -> String {
     join(answer.responses.iter().map(topic))
 }
 
-/// Kinds of resources with settings.
+/// Config resources: type, name and label.
 const RESOURCES: [(i8, &str, &str); 5] = [
     (2, "m-topic", "topic"),
     (4, "1", "broker"),
@@ -101,7 +101,6 @@ const RESOURCES: [(i8, &str, &str); 5] = [
     (16, "m-new", "metrics"),
 ];
 
-/// Requests of this family.
 pub fn probes() -> Vec<Probe> {
     let mut probes = vec![
         probe(Broker, 9, "known", |_| produce(-1, "m-topic", Uuid::ZERO)),
@@ -143,11 +142,11 @@ pub fn probes() -> Vec<Probe> {
                     ..DescribeTopicPartitionsRequest::default()
                 }
             },
-            |answer| {
+            |response| {
                 let topic = |topic: &describe_topic_partitions::DescribeTopicPartitionsResponseTopic| {
                     format!("{}:{}", topic.error_code, topic.topic_authorized_operations)
                 };
-                let mut topics: Vec<String> = answer.topics.iter().map(topic).collect();
+                let mut topics: Vec<String> = response.topics.iter().map(topic).collect();
                 topics.sort();
                 join(topics)
             },

@@ -1,4 +1,4 @@
-//! Producers' ids and transactions.
+//! Producer ids and transactions.
 
 use logbus::broker::runtime::origin::Face::Broker;
 use logbus::model::{ProducerEpoch, ProducerId, Sequence, TimestampMs, Uuid};
@@ -18,10 +18,10 @@ use logbus::wire::messages::write_txn_markers::{WritableTxnMarker, WritableTxnMa
 
 use super::{Probe, codes, join, probe, seen};
 
-/// A producer id that nobody has.
+/// A producer id that was never assigned.
 const NOBODY: i64 = 987_654;
 
-/// Asks for a producer id.
+/// Returns a request for a producer id.
 pub fn init(transactional_id: Option<&str>) -> InitProducerIdRequest {
     InitProducerIdRequest {
         transactional_id: transactional_id.map(str::to_owned),
@@ -51,7 +51,7 @@ fn add(topics: &[&str], version: i16) -> AddPartitionsToTxnRequest {
     AddPartitionsToTxnRequest { transactions: vec![transaction], ..AddPartitionsToTxnRequest::default() }
 }
 
-/// A batch of a transaction that nobody began.
+/// Returns a batch from a transaction that was never started.
 fn batch() -> Vec<u8> {
     let mut builder = BatchBuilder::new(BuilderOptions {
         producer_id: ProducerId(NOBODY),
@@ -65,7 +65,6 @@ fn batch() -> Vec<u8> {
     builder.build().unwrap()
 }
 
-/// Requests of this family.
 pub fn probes() -> Vec<Probe> {
     vec![
         probe(Broker, 4, "idempotent", |_| init(None)),
@@ -111,16 +110,16 @@ pub fn probes() -> Vec<Probe> {
             0,
             "both",
             |_| DescribeTransactionsRequest { transactional_ids: vec!["m-txn".into(), "m-none".into()] },
-            |answer| join(answer.transaction_states.iter().map(|state| state.error_code.to_string())),
+            |response| join(response.transaction_states.iter().map(|state| state.error_code.to_string())),
         ),
         seen(
             Broker,
             0,
             "all",
             |_| ListTransactionsRequest::default(),
-            |answer| {
-                let ids = answer.transaction_states.iter().map(|state| state.transactional_id.clone());
-                join([codes(answer)].into_iter().chain(ids))
+            |response| {
+                let ids = response.transaction_states.iter().map(|state| state.transactional_id.clone());
+                join([codes(response)].into_iter().chain(ids))
             },
         ),
         probe(Broker, 9, "transaction", |_| {
