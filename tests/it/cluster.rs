@@ -1,4 +1,4 @@
-//! Several nodes, and the hours in which some are gone.
+//! Multi-node clusters, including node failures.
 
 mod chaos;
 mod cluster_commands;

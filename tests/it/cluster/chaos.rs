@@ -1,19 +1,20 @@
-//! A minute of chaos: `tests/chaos/run.py` with real clients, every kind of fault once, and the checker's verdict.
+//! Runs `tests/chaos/run.py` for one minute with real clients, injects every kind of fault once, and checks the
+//! verdict.
 //!
-//! `LOGBUS_CHAOS_SEED` chooses another run than the one that every change must pass.
+//! Set `LOGBUS_CHAOS_SEED` to use a seed other than the default, which every change must pass.
 
 use std::fs::File;
 use std::process::{Command, Stdio};
 
 use crate::support::harness::{logbus_bin, repository, skip};
 
-/// What the program ends with where it cannot run.
+/// Exit code of the script when its prerequisites are missing.
 const CANNOT: i32 = 77;
 
 #[test]
-fn a_minute_of_faults_loses_doubles_and_reorders_nothing() {
+fn a_minute_of_faults_loses_duplicates_and_reorders_no_record() {
     let seed = std::env::var("LOGBUS_CHAOS_SEED").unwrap_or_else(|_| "1".to_owned());
-    // Its load does not yield when the machine is busy: those of several test runs at once would leave no core to any.
+    // The load does not back off on a busy machine, so concurrent test runs would starve each other of CPU.
     let turn = File::create(concat!(env!("CARGO_TARGET_TMPDIR"), "/chaos.lock")).unwrap();
     turn.lock().unwrap();
     let mut chaos = Command::new("python3");

@@ -1,4 +1,4 @@
-//! What `logbus cluster` does with the nodes of a cluster on this machine.
+//! `logbus cluster`, which manages the nodes of a local cluster.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -10,7 +10,7 @@ use crate::support::harness::wait_until;
 use crate::support::local_cluster::LocalCluster;
 
 #[test]
-fn a_local_cluster_is_made_killed_paused_stopped_and_started_again() {
+fn creates_kills_pauses_stops_and_restarts_a_local_cluster() {
     let cluster = LocalCluster::start(1, &["log.segment.bytes=1048576"]);
     let settings = fs::read_to_string(cluster.node(1).join("server.properties")).unwrap();
     assert!(settings.contains("process.roles=broker,controller\n") && settings.contains("log.segment.bytes=1048576\n"));
@@ -21,8 +21,8 @@ fn a_local_cluster_is_made_killed_paused_stopped_and_started_again() {
     let sent = load.stop();
 
     let again = cluster.run("start --nodes 1");
-    assert_eq!(again.code, 1, "a cluster is not made twice");
-    assert!(again.err.starts_with("error: there is a cluster of 1 nodes in "), "{}", again.err);
+    assert_eq!(again.code, 1, "a cluster cannot be created twice");
+    assert!(again.err.starts_with("error: a cluster of 1 node already exists in "), "{}", again.err);
     let missing = cluster.run("kill 7");
     assert_eq!((missing.code, missing.err.starts_with("error: there is no node 7: ")), (1, true), "{}", missing.err);
 
@@ -37,14 +37,14 @@ fn a_local_cluster_is_made_killed_paused_stopped_and_started_again() {
     assert_eq!(cluster.read("clicks", 0), (0..sent.records).collect::<Vec<_>>());
 
     cluster.done("pause 1");
-    assert_eq!(cluster.done("stop").out, "stopped node 1\n", "one that is held stops too");
-    assert_eq!(cluster.done("stop").out, "node 1 is down already\n");
+    assert_eq!(cluster.done("stop").out, "stopped node 1\n", "a paused node stops too");
+    assert_eq!(cluster.done("stop").out, "node 1 is already down\n");
     let log = fs::read_to_string(cluster.node(1).join("broker.log")).unwrap();
-    assert!(log.lines().any(|line| line.ends_with("stopped")), "the shutdown was a controlled one:\n{log}");
+    assert!(log.lines().any(|line| line.ends_with("stopped")), "expected a controlled shutdown:\n{log}");
 }
 
 #[test]
-fn a_node_that_cannot_start_is_told_with_the_end_of_its_log() {
+fn a_failed_start_prints_the_end_of_the_node_log() {
     let cluster = LocalCluster::start(1, &[]);
     cluster.done("stop");
     let settings = cluster.node(1).join("server.properties");
@@ -55,13 +55,13 @@ fn a_node_that_cannot_start_is_told_with_the_end_of_its_log() {
     assert!(failed.err.starts_with("error: ") && failed.err.contains("log.segment.bytes"), "{}", failed.err);
 }
 
-/// What a command of the toolbox says in JSON.
+/// Runs a native command with `-o json` and returns its `data`.
 fn json(cluster: &LocalCluster, words: &str) -> Value {
     let document: Value = serde_json::from_str(&cluster.tool(&format!("{words} -o json")).out).unwrap();
     document["data"].clone()
 }
 
-/// The level of `kraft.version`, and each voter's directory.
+/// Returns the level of `kraft.version` and each voter's directory ID.
 fn quorum(cluster: &LocalCluster) -> (i64, BTreeMap<i64, String>) {
     let features = json(cluster, "features describe")["features"].as_array().unwrap().clone();
     let kraft = features.iter().find(|feature| feature["name"] == "kraft.version").unwrap();
@@ -71,18 +71,22 @@ fn quorum(cluster: &LocalCluster) -> (i64, BTreeMap<i64, String>) {
 }
 
 #[test]
-fn a_quorum_that_files_name_is_named_by_its_log_when_somebody_asks_and_needs_the_files_no_more() {
+fn a_static_quorum_upgrades_to_a_dynamic_one_and_no_longer_needs_the_voters_config() {
     let cluster = LocalCluster::start(3, &[]);
     cluster.tool("topics create before --partitions 3");
     assert_eq!(quorum(&cluster).0, 0);
     let asked = "features upgrade kraft.version=1";
     assert!(wait_until(|| cluster.try_tool(asked).code == 0), "{}", cluster.try_tool(asked).err);
     assert_eq!(quorum(&cluster).0, 0, "without --execute nothing changes");
-    assert_eq!(cluster.tool(&format!("{asked} --execute")).out, "kraft.version is at 1\n");
+    assert_eq!(cluster.tool(&format!("{asked} --execute")).out, "set kraft.version to 1\n");
     let id = |id: i32| MetaProperties::read(&cluster.node(id).join("data")).unwrap().unwrap().directory_id.unwrap();
     let directories: BTreeMap<i64, String> = (1..=3).map(|node| (i64::from(node), id(node).to_string())).collect();
     assert_eq!(quorum(&cluster), (1, directories.clone()));
-    assert_eq!(cluster.tool(&format!("{asked} --execute")).out, "kraft.version is at 1\n", "again changes nothing");
+    assert_eq!(
+        cluster.tool(&format!("{asked} --execute")).out,
+        "set kraft.version to 1\n",
+        "the upgrade is idempotent"
+    );
     let back = cluster.try_tool("features downgrade kraft.version=0 --execute");
     assert_eq!(back.code, 1, "{}", back.out);
     assert!(back.err.contains("Can't downgrade the version of this feature."), "{}", back.err);

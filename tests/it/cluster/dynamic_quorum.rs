@@ -1,6 +1,6 @@
-//! A quorum that stands in the log (KIP-853), of real processes: controllers that ask for their vote, get it from an
-//! operator, move and lose it; and a broker without a vote, which follows by Fetch, and by FetchSnapshot where the log
-//! begins later than it does.
+//! Dynamic quorums (KIP-853) with real processes. Controllers auto-join, are added by an operator, change their
+//! endpoint and are removed. A broker-only node follows the log with Fetch, and with FetchSnapshot if it is behind the
+//! log start offset.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -15,7 +15,7 @@ use crate::support::talk::Talk;
 
 const CLUSTER: &str = "MkU3OEVBNTcwNTJENDM2Qg";
 
-/// What a node does, and on which ports.
+/// A node's process roles and listener ports.
 #[derive(Clone, Copy)]
 enum Roles {
     Both {
@@ -23,7 +23,7 @@ enum Roles {
         controller: u16,
     },
     Broker(u16),
-    /// Whether it asks for its vote itself.
+    /// `joins` sets `controller.quorum.auto.join.enable`.
     Controller {
         port: u16,
         joins: bool,
@@ -37,7 +37,8 @@ struct Node {
 }
 
 impl Node {
-    /// A node that begins with the quorum behind `bootstrap`, which is its own if it has both roles.
+    /// Formats a node that bootstraps from the controller on port `bootstrap`. A combined node starts a standalone
+    /// quorum.
     fn format(id: i32, roles: Roles, bootstrap: u16) -> Node {
         let node = Node { home: tempfile::tempdir().unwrap(), id, process: None };
         node.configure(roles, bootstrap);
@@ -97,7 +98,7 @@ impl Node {
         fs::read_to_string(self.home.path().join("log")).unwrap_or_default()
     }
 
-    /// The newest snapshot of the metadata log that stands for records which are not in the log any more.
+    /// Returns the newest metadata snapshot, ignoring the bootstrap snapshot at offset 0.
     fn snapshot(&self) -> Option<PathBuf> {
         let entries = fs::read_dir(self.data().join("__cluster_metadata-0")).ok()?;
         let names = entries.map(|entry| entry.unwrap().path());
@@ -121,7 +122,7 @@ impl Drop for Node {
     }
 }
 
-/// A tool's words for the cluster behind a broker.
+/// Runs a native command against the broker on the given port.
 fn tool(broker: u16, words: &str) -> Ran {
     let command = format!("{words} -b 127.0.0.1:{broker}");
     ran(logbus(command.split_whitespace()).output().unwrap())
@@ -133,7 +134,7 @@ fn done(broker: u16, words: &str) -> String {
     outcome.out
 }
 
-/// `kafka-metadata-quorum describe --status`, its line of voters.
+/// Returns the voters line of `kafka-metadata-quorum describe --status`.
 fn voters(broker: u16) -> String {
     let address = format!("127.0.0.1:{broker}");
     let status = ["kafka-metadata-quorum", "--bootstrap-server", &address, "describe", "--status"];
@@ -142,7 +143,7 @@ fn voters(broker: u16) -> String {
 }
 
 #[test]
-fn votes_are_asked_for_given_moved_and_taken_and_a_broker_without_one_follows() {
+fn voters_join_move_and_leave_while_an_observer_follows() {
     let (first, broker, follower) = (free_port(), free_port(), free_port());
     let ports: Vec<u16> = (0..3).map(|_| free_port()).collect();
     let mut one = Node::format(1, Roles::Both { broker, controller: first }, first);
@@ -153,12 +154,12 @@ fn votes_are_asked_for_given_moved_and_taken_and_a_broker_without_one_follows() 
         node.start();
     }
     let votes = |port: u16| voters(broker).contains(&format!("CONTROLLER://127.0.0.1:{port}\""));
-    assert!(wait_until(|| votes(ports[0])), "2 asks for its vote: {}", voters(broker));
-    assert!(!votes(ports[1]), "3 does not");
+    assert!(wait_until(|| votes(ports[0])), "node 2 auto-joins: {}", voters(broker));
+    assert!(!votes(ports[1]), "node 3 does not auto-join");
     let config = three.config().display().to_string();
     let shown = done(broker, &format!("quorum add --config {config}"));
-    assert!(shown.starts_with("would add controller 3 with directory id "), "{shown}");
-    // It must have caught up before it can vote.
+    assert!(shown.starts_with("would add controller 3 with directory ID "), "{shown}");
+    // A controller must catch up before it can become a voter.
     let add = || tool(broker, &format!("quorum add --config {config} --execute"));
     assert!(wait_until(|| add().code == 0 || votes(ports[1])), "{:?}", add());
     assert!(wait_until(|| votes(ports[1])), "{}", voters(broker));
@@ -166,22 +167,22 @@ fn votes_are_asked_for_given_moved_and_taken_and_a_broker_without_one_follows() 
     three.stop();
     three.configure(Roles::Controller { port: ports[2], joins: false }, first);
     three.start();
-    assert!(wait_until(|| votes(ports[2]) && !votes(ports[1])), "3 says where it has moved: {}", voters(broker));
+    assert!(wait_until(|| votes(ports[2]) && !votes(ports[1])), "node 3 updates its endpoint: {}", voters(broker));
 
-    // The one that moved counts: with another one gone it makes the majority.
+    // The moved voter counts: with node 2 down, it is needed for the majority.
     two.stop();
     done(broker, "topics create t --partitions 1 --replication-factor 1");
     let removed = done(broker, "quorum remove 2 --execute");
-    assert!(removed.contains("; 2 voters are left"), "{removed}");
+    assert!(removed.contains(", leaving 2 voters"), "{removed}");
     assert!(wait_until(|| !votes(ports[0])), "{}", voters(broker));
 
-    // The broker without a vote follows by Fetch, and serves what it is given.
+    // The observer follows with Fetch, and serves the partitions assigned to it.
     assert!(wait_until(|| tool(follower, "topics create led --assignment 4").code == 0), "{}", without_vote.log());
     let fetched_snapshot = |node: &Node| node.log().contains("fetching a metadata snapshot");
     assert!(!fetched_snapshot(&without_vote));
     without_vote.stop();
 
-    // Once the log begins with a snapshot, a broker that has nothing yet takes that first.
+    // Once the log starts with a snapshot, an empty broker fetches the snapshot first.
     done(broker, "topics create many --partitions 600 --replication-factor 1");
     assert!(wait_until(|| one.snapshot().is_some()), "a snapshot is due");
     fs::remove_dir_all(without_vote.data()).unwrap();
@@ -197,16 +198,16 @@ fn votes_are_asked_for_given_moved_and_taken_and_a_broker_without_one_follows() 
     apache_kafka_reads(&one.snapshot().unwrap());
 }
 
-/// Kafka's own shell finds the topics in a snapshot of ours.
+/// Checks that Kafka's metadata shell finds the topics in a snapshot that logbus wrote.
 fn apache_kafka_reads(snapshot: &Path) {
     let Some(class_path) = class_path("Apache Kafka on a snapshot of logbus") else { return };
-    // It wants the directory for itself.
+    // The shell locks the directory.
     let elsewhere = tempfile::tempdir().unwrap();
     let copy = elsewhere.path().join(snapshot.file_name().unwrap());
     fs::copy(snapshot, &copy).unwrap();
     let mut shell = java(&class_path);
     shell.args(["org.apache.kafka.shell.MetadataShell", "--snapshot"]).arg(copy).args(["ls", "/image/topics/byName"]);
-    // It may answer before it has shown itself what it read, from its own snapshots too.
+    // The shell may respond before it has published the loaded metadata, even with Kafka's own snapshots.
     let mut said = String::new();
     let is_found = wait_until(|| {
         let outcome = ran(shell.output().unwrap());
@@ -242,9 +243,9 @@ fn a_voter_with_a_wrong_directory_id_or_endpoint_is_refused_and_the_quorum_keeps
         assert_eq!(code, ErrorCode::RequestTimedOut, "{message}");
         message.contains(reason)
     };
-    // Until the second node has caught up, that is the reason.
+    // Until the second node has caught up, the request is rejected because it lags.
     assert!(wait_until(|| is_refused(Uuid(77_777), second, &directory_id.to_string())));
-    assert!(wait_until(|| is_refused(directory_id, first, "is another node")));
+    assert!(wait_until(|| is_refused(directory_id, first, "is a different node")));
     assert_eq!(add(Uuid::ZERO, second).0, ErrorCode::InvalidRequest);
     done(broker, "topics create after");
 
@@ -254,7 +255,7 @@ fn a_voter_with_a_wrong_directory_id_or_endpoint_is_refused_and_the_quorum_keeps
 }
 
 #[test]
-fn a_voter_update_at_the_first_start_draws_no_warning() {
+fn a_voter_update_at_the_first_start_logs_no_warning() {
     let (broker, controller) = (free_port(), free_port());
     let mut node = Node { home: tempfile::tempdir().unwrap(), id: 1, process: None };
     node.configure(Roles::Both { broker, controller }, controller);
@@ -266,5 +267,5 @@ fn a_voter_update_at_the_first_start_draws_no_warning() {
     node.start();
     assert!(wait_until(|| self::voters(broker).contains("CONTROLLER://127.0.0.1")), "{}", node.log());
     done(broker, "topics create t");
-    assert!(!node.log().contains("did not land"), "{}", node.log());
+    assert!(!node.log().contains("committed at a lower offset than expected"), "{}", node.log());
 }

@@ -1,6 +1,6 @@
-//! Three real processes: what a cluster owes its clients when a node goes.
+//! Failover guarantees, tested with three real processes.
 //!
-//! How long it takes is told, and judged only with `LOGBUS_STRICT=1`, which is for a quiet machine.
+//! Failover times are printed, but asserted only with `LOGBUS_STRICT=1`, which needs an idle machine.
 
 use std::fs;
 use std::time::{Duration, Instant};
@@ -17,17 +17,17 @@ use crate::support::harness::{logbus, ran, wait_until};
 use crate::support::local_cluster::LocalCluster;
 use crate::support::talk::{Talk, batch_of, code};
 
-/// A shorter session than Kafka's 9 s, so that tests see its end.
+/// A session timeout below Kafka's default of 9 s, so that tests see it expire.
 const SESSION: &[&str] = &["broker.session.timeout.ms=3000", "broker.heartbeat.interval.ms=500"];
 const SESSION_TIME: Duration = Duration::from_secs(3);
 
-/// Holds a time against the one that is promised, where the machine is said to be quiet.
+/// Asserts that `took` is within the limit, if `LOGBUS_STRICT` is set.
 fn check_time(took: Duration, promised: Duration) {
-    assert!(took <= promised || std::env::var_os("LOGBUS_STRICT").is_none(), "{took:?}, not {promised:?}");
+    assert!(took <= promised || std::env::var_os("LOGBUS_STRICT").is_none(), "took {took:?}, limit {promised:?}");
 }
 
 #[test]
-fn three_nodes_serve_a_topic_from_all_of_them_and_name_one_controller() {
+fn three_nodes_all_serve_a_topic_and_elect_one_controller() {
     let cluster = LocalCluster::start(3, SESSION);
     assert_eq!(cluster.states(), ["ok", "ok", "ok"]);
     let status = cluster.status();
@@ -45,7 +45,7 @@ fn three_nodes_serve_a_topic_from_all_of_them_and_name_one_controller() {
 }
 
 #[test]
-fn after_the_kill_of_a_leader_writes_resume_and_none_is_lost() {
+fn writes_resume_without_loss_after_a_leader_is_killed() {
     let cluster = LocalCluster::start(3, SESSION);
     cluster.tool("topics create clicks --partitions 1 --replication-factor 3");
     cluster.wait_until_in_sync();
@@ -65,8 +65,8 @@ fn after_the_kill_of_a_leader_writes_resume_and_none_is_lost() {
 }
 
 #[test]
-fn a_node_whose_process_is_gone_is_replaced_long_before_its_session_ends_and_may_come_back_at_once() {
-    // The session outlasts every wait of this test.
+fn a_dead_node_is_fenced_before_its_session_expires_and_can_restart_immediately() {
+    // The session timeout is longer than every wait in this test.
     let cluster = LocalCluster::start(3, &["broker.session.timeout.ms=900000"]);
     let controller = cluster.controller();
     let others = (controller % 3 + 1, (controller + 1) % 3 + 1);
@@ -88,7 +88,7 @@ fn a_node_whose_process_is_gone_is_replaced_long_before_its_session_ends_and_may
 }
 
 #[test]
-fn a_produce_that_waits_while_the_lead_moves_is_told_who_leads_now() {
+fn a_pending_produce_returns_the_new_leader_after_a_leader_change() {
     let cluster = LocalCluster::start(3, &["broker.session.timeout.ms=900000"]);
     let paused = (1..=3).find(|id| *id != cluster.controller()).unwrap();
     let (old, new) = (paused % 3 + 1, (paused + 1) % 3 + 1);
@@ -108,7 +108,7 @@ fn a_produce_that_waits_while_the_lead_moves_is_told_who_leads_now() {
     assert_eq!((refused.current_leader.leader_id, refused.current_leader.leader_epoch), (new, 1));
 }
 
-/// Has the first of the replicas lead partition 0.
+/// Reorders the replicas of partition 0 and elects the first one as leader.
 fn prefer(talk: &Talk, topic: &str, replicas: [i32; 3]) {
     let order = ReassignablePartition { partition_index: 0, replicas: Some(replicas.to_vec()) };
     let topics = vec![ReassignableTopic { name: topic.to_owned(), partitions: vec![order] }];
@@ -120,8 +120,8 @@ fn prefer(talk: &Talk, topic: &str, replicas: [i32; 3]) {
 }
 
 #[test]
-fn a_controlled_shutdown_of_a_leader_hands_writes_over_without_waiting_for_its_session() {
-    // The session outlasts every wait of this test.
+fn controlled_shutdown_moves_leadership_before_the_session_expires() {
+    // The session timeout is longer than every wait in this test.
     let cluster = LocalCluster::start(3, &["broker.session.timeout.ms=900000"]);
     cluster.tool("topics create clicks --partitions 1 --replication-factor 3");
     cluster.wait_until_in_sync();
@@ -133,7 +133,7 @@ fn a_controlled_shutdown_of_a_leader_hands_writes_over_without_waiting_for_its_s
     let until = Instant::now();
     let sent = load.stop();
     let gap = sent.longest(from, until);
-    eprintln!("the controlled shutdown of the leader held writes up for {gap:?}");
+    eprintln!("the controlled shutdown of the leader delayed writes by {gap:?}");
     check_time(gap, Duration::from_millis(200));
     assert_eq!(cluster.read("clicks", 0), (0..sent.records).collect::<Vec<_>>());
 }
@@ -152,8 +152,8 @@ fn another_controller_takes_over_after_a_kill() {
         made
     });
     let took = killed.elapsed();
-    assert!(made, "no topic can be made without node {first}");
-    eprintln!("a topic was made {took:?} after the kill of the active controller");
+    assert!(made, "cannot create a topic without node {first}");
+    eprintln!("created a topic {took:?} after the active controller was killed");
     check_time(took, Duration::from_secs(3));
     assert_ne!(cluster.controller(), first);
     cluster.done("start");
@@ -161,7 +161,7 @@ fn another_controller_takes_over_after_a_kill() {
 }
 
 #[test]
-fn a_rolling_restart_under_load_costs_no_record_and_no_error() {
+fn a_rolling_restart_under_load_causes_no_loss_and_no_error() {
     let cluster = LocalCluster::start(3, &[]);
     cluster.tool("topics create clicks --partitions 3 --replication-factor 3");
     cluster.wait_until_in_sync();
@@ -181,7 +181,7 @@ fn a_rolling_restart_under_load_costs_no_record_and_no_error() {
 }
 
 #[test]
-fn a_wiped_node_comes_back_empty_and_is_filled_before_it_may_lead() {
+fn a_wiped_node_restarts_empty_and_catches_up_before_it_leads() {
     let cluster = LocalCluster::start(3, SESSION);
     cluster.tool("topics create clicks --partitions 3 --replication-factor 3");
     cluster.wait_until_in_sync();
@@ -198,7 +198,7 @@ fn a_wiped_node_comes_back_empty_and_is_filled_before_it_may_lead() {
     assert_eq!(meta(wiped).cluster_id, cluster_id, "it is formatted for the same cluster");
     cluster.wait_until_in_sync();
     let counts: Vec<u64> = loads.into_iter().map(|load| load.stop().records).collect();
-    // Only the wiped node and one other are left: it must lead what the third led, with everything in it.
+    // Only the wiped node and one other remain. They must take over the third node's partitions with all records.
     let other = (1..=3).find(|id| *id != wiped && *id != cluster.controller()).unwrap();
     cluster.done(&format!("stop {other}"));
     for (partition, count) in (0..).zip(counts) {

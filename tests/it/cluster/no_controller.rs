@@ -1,4 +1,4 @@
-//! A cluster that has lost the majority of its controllers, and one whose active controller is stopped in order.
+//! Loss of the controller majority, and controlled shutdown of the active controller.
 
 use logbus::model::ErrorCode;
 use logbus::wire::messages::create_topics::{CreatableTopic, CreateTopicsRequest};
@@ -11,27 +11,28 @@ use crate::support::local_cluster::LocalCluster;
 use crate::support::talk::Talk;
 
 #[test]
-fn the_controller_that_lost_the_others_says_since_when_there_is_none_and_once_to_its_log() {
+fn a_controller_that_lost_its_majority_reports_since_when_and_logs_once() {
     let cluster = LocalCluster::start(3, &[]);
     let active = cluster.controller();
     is_alone(&cluster, active);
 }
 
 #[test]
-fn so_does_a_node_that_lost_the_controller() {
+fn a_follower_that_lost_the_controller_reports_since_when_and_logs_once() {
     let cluster = LocalCluster::start(3, &[]);
     let active = cluster.controller();
     is_alone(&cluster, active % 3 + 1);
 }
 
-/// Kills all nodes but one, and looks at what that one says.
+/// Kills all nodes but `survivor`, and checks its responses and its log.
 fn is_alone(cluster: &LocalCluster, survivor: i32) {
     let gone = [survivor % 3 + 1, (survivor + 1) % 3 + 1];
     let address = cluster.bootstrap().split(',').nth(usize::try_from(survivor - 1).unwrap()).unwrap().to_owned();
     let talk = Talk::with(&address);
     let log = || std::fs::read_to_string(cluster.node(survivor).join("broker.log")).unwrap();
-    // A slow start may have been told as well.
-    let told_in_log = || log().matches(" no active controller since ").count();
+    // A slow start may have logged the warning too. The recovery message repeats the same words, so skip it.
+    let is_warning = |line: &&str| line.contains(" no active controller since ") && !line.contains("active again");
+    let told_in_log = || log().lines().filter(is_warning).count();
     let before = told_in_log();
     cluster.done(&format!("kill {} {}", gone[0], gone[1]));
     let partitions = vec![DescribeQuorumRequestPartitionData { partition_index: 0 }];
@@ -55,7 +56,7 @@ fn is_alone(cluster: &LocalCluster, survivor: i32) {
     for _ in 0..50 {
         talk.ask(&create);
     }
-    // One when it began, and on a slow machine one in a while; not one for each request.
+    // One line at the start, and periodic reminders on a slow machine, but not one per request.
     assert!(told_in_log() < before + 5, "{}", log());
     cluster.done("start");
     assert!(wait_until(|| talk.ask(&create).topics.remove(0).error_code == 0), "{}", log());
@@ -63,11 +64,11 @@ fn is_alone(cluster: &LocalCluster, survivor: i32) {
 }
 
 #[test]
-fn a_controller_that_is_stopped_hands_the_lead_over_and_hears_that_it_was_taken() {
+fn a_stopping_controller_transfers_leadership() {
     let cluster = LocalCluster::start(3, &[]);
     let active = cluster.controller();
     cluster.done(&format!("stop {active}"));
     let log = std::fs::read_to_string(cluster.node(active).join("broker.log")).unwrap();
-    assert!(log.contains("handed the lead of the metadata quorum over"), "{log}");
+    assert!(log.contains("transferred leadership of the metadata quorum"), "{log}");
     assert_ne!(cluster.controller(), active);
 }

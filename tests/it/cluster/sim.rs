@@ -1,4 +1,4 @@
-//! Seeded simulation of a whole cluster: the seeds of every test run, and `logbus sim` itself.
+//! Seeded simulation of a whole cluster: a fixed range of seeds, and the `logbus sim` command.
 
 use std::process::Stdio;
 
@@ -6,12 +6,12 @@ use logbus::sim::{Fault, Options, run_seed};
 
 use crate::support::harness::{Ran, feed, logbus, ran};
 
-/// Seeds of every test run.
+/// Number of seeds in every test run.
 const SEEDS: u64 = 200;
-/// Faults in each.
+/// Number of faults per seed.
 const STEPS: u64 = 100;
 
-/// Runs every `n`-th seed on a thread of its own.
+/// Calls `check` for every seed, spread over `threads` threads.
 fn seeds_in_parallel(threads: u64, judge: impl Fn(u64) + Sync) {
     std::thread::scope(|scope| {
         for first in 0..threads {
@@ -22,7 +22,7 @@ fn seeds_in_parallel(threads: u64, judge: impl Fn(u64) + Sync) {
 }
 
 #[test]
-fn no_seed_loses_repeats_or_reorders_an_acknowledged_record_and_every_one_heals() {
+fn no_seed_loses_duplicates_or_reorders_an_acknowledged_record_and_all_recover() {
     let hits = std::sync::Mutex::new(([0u64; Fault::ALL.len()], 0u64, 0u64, 0u64, 0u64));
     seeds_in_parallel(2, |seed| {
         let (report, _) = run_seed(Options::new(seed, STEPS));
@@ -54,7 +54,7 @@ fn sim(words: &str) -> Ran {
 }
 
 #[test]
-fn a_run_is_told_replays_and_leaves_a_history_that_the_checker_takes() {
+fn a_run_prints_a_report_is_deterministic_and_writes_a_valid_history() {
     let dir = tempfile::tempdir().unwrap();
     let file = dir.path().join("history.jsonl");
     let run = format!("--seed 7 --steps 40 -o json --history {}", file.display());
@@ -65,14 +65,14 @@ fn a_run_is_told_replays_and_leaves_a_history_that_the_checker_takes() {
     assert_eq!((&told["kind"], &told["data"]["seeds"]), (&"simulation".into(), &1.into()));
     assert!(told["data"]["acked"].as_u64().unwrap() > 0);
     let text = sim("--seed 7 --steps 40");
-    assert!(text.out.ends_with("every rule holds\n"), "{}", text.out);
+    assert!(text.out.ends_with("all invariants hold\n"), "{}", text.out);
     assert!(text.out.contains(told["data"]["fingerprint"].as_str().unwrap()), "{}", text.out);
 
     let checked = sim(&format!("check {}", file.display()));
     assert_eq!((checked.code, checked.err.as_str()), (0, ""), "{}", checked.out);
-    assert!(checked.out.ends_with("no anomaly\n"), "{}", checked.out);
+    assert!(checked.out.ends_with("no anomalies found\n"), "{}", checked.out);
 
-    // One acknowledged record less in the final read is one that is lost.
+    // An acknowledged record that is missing from the final read is a lost write.
     let history = std::fs::read_to_string(&file).unwrap();
     let first_read = history.lines().find(|line| line.contains("\"final\"") && line.contains("[[0,")).unwrap();
     let at = first_read.find("[[0,").unwrap();
@@ -82,5 +82,9 @@ fn a_run_is_told_replays_and_leaves_a_history_that_the_checker_takes() {
     let lost = feed(&mut logbus(["sim", "check", "-"]), &doctored);
     assert_eq!(lost.code, 5, "{}", lost.out);
     assert!(lost.out.contains("A2 lost write"), "{}", lost.out);
-    assert!(lost.err.starts_with("error: the history shows an") && lost.err.contains("\nhint: "), "{}", lost.err);
+    assert!(
+        lost.err.starts_with("error: the history contains 1 anomaly") && lost.err.contains("\nhint: "),
+        "{}",
+        lost.err
+    );
 }

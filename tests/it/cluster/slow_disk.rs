@@ -58,7 +58,7 @@ fn slow_syncs_on_every_node_cause_no_election_and_fence_no_broker() {
 
     for (id, before) in (1..=3).zip(logged_before) {
         let log = log(id).split_off(before);
-        for event in ["active controller", "fencing", "broker changed its state"] {
+        for event in ["active controller", "broker fenced", "broker is fenced", "broker is unfenced"] {
             assert!(!log.contains(event), "node {id}:\n{log}");
         }
     }

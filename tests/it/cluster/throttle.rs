@@ -1,5 +1,5 @@
-//! Limits on replication traffic, as the bytes that arrive have it: at most a tenth over the rate, whatever the machine
-//! does meanwhile. That a quiet one keeps the rate from below too is asked with `LOGBUS_STRICT=1`.
+//! Replication throttles, measured by the bytes that arrive. The rate must never exceed the limit by more than 10%,
+//! whatever the machine's load. The lower bound needs an idle machine, and is checked only with `LOGBUS_STRICT=1`.
 
 use std::fs;
 use std::time::{Duration, Instant};
@@ -9,9 +9,9 @@ use serde_json::json;
 use crate::support::harness::wait_until;
 use crate::support::local_cluster::LocalCluster;
 
-/// Bytes a second.
+/// Throttle rate in bytes per second.
 const RATE: f64 = 10e6;
-/// What is moved: 60 MB of values, in six partitions that one broker leads.
+/// The data to reassign: 60 MB of values, in six partitions that one broker leads.
 const RECORDS: u64 = 60_000;
 const PARTITIONS: usize = 6;
 
@@ -19,13 +19,13 @@ fn fill(cluster: &LocalCluster, topic: &str) {
     cluster.tool(&format!("bench produce {topic} -n {RECORDS} -s 1000 --batch-records 100 --acks 1"));
 }
 
-/// Bytes of a topic's logs on a node.
+/// Returns the size of a topic's logs on a node.
 fn bytes_on(cluster: &LocalCluster, node: i32, topic: &str) -> u64 {
     let log = |p: usize| cluster.node(node).join(format!("data/{topic}-{p}/00000000000000000000.log"));
     (0..PARTITIONS).filter_map(|p| fs::metadata(log(p)).ok()).map(|meta| meta.len()).sum()
 }
 
-/// Watches a node take a topic from `from` bytes on; holds the rate of it against the limit.
+/// Measures how fast a node replicates a topic, starting at `from` bytes, and checks the rate against the throttle.
 fn check_rate(cluster: &LocalCluster, node: i32, topic: &str, from: u64) {
     let all = bytes_on(cluster, 1, topic);
     assert!(all > 60_000_000, "{all}");
@@ -41,14 +41,14 @@ fn check_rate(cluster: &LocalCluster, node: i32, topic: &str, from: u64) {
     assert!(whole, "{arrived} of {all} bytes arrived");
     let (began, first) = seen.unwrap();
     let rate = (all - first) as f64 / began.elapsed().as_secs_f64();
-    eprintln!("{topic}: {} bytes arrived at {rate:.0} a second", all - first);
-    assert!(all - first > 20_000_000, "the watch began late: {first} bytes were there");
-    assert!(rate <= 1.1 * RATE, "{rate:.0} bytes a second");
+    eprintln!("{topic}: {} bytes arrived at {rate:.0} B/s", all - first);
+    assert!(all - first > 20_000_000, "the measurement started late: {first} bytes had already arrived");
+    assert!(rate <= 1.1 * RATE, "{rate:.0} B/s");
     assert!(rate >= 0.9 * RATE || std::env::var_os("LOGBUS_STRICT").is_none(), "{rate:.0}");
 }
 
 #[test]
-fn a_reassignment_keeps_to_its_throttle_and_leaves_what_stood_before() {
+fn a_reassignment_respects_its_throttle_and_restores_the_previous_one() {
     let cluster = LocalCluster::start(3, &[]);
     let assignment = ["1:2"; PARTITIONS].join(",");
     cluster.tool(&format!("topics create moved --assignment {assignment}"));
@@ -66,14 +66,14 @@ fn a_reassignment_keeps_to_its_throttle_and_leaves_what_stood_before() {
     assert!(begun.err.contains(&next), "{begun:?}");
     assert_ne!(cluster.tool("brokers throttle").out, by_hand);
     check_rate(&cluster, 3, "moved", 0);
-    // The throttle goes with the move, and what somebody set by hand is as it was.
+    // The reassignment's throttle is removed when it finishes, and the manual throttle is restored.
     let status = || cluster.tool(&format!("partitions reassign status {undo} -o json")).out;
     assert!(wait_until(|| status().contains("\"partitions\": []")));
     assert_eq!(cluster.tool("brokers throttle").out, by_hand);
 }
 
 #[test]
-fn a_node_that_comes_back_catches_up_no_faster_than_the_brokers_throttle() {
+fn a_restarted_node_catches_up_no_faster_than_the_broker_throttle() {
     let cluster = LocalCluster::start(3, &[]);
     let assignment = ["1:2:3"; PARTITIONS].join(",");
     cluster.tool(&format!("topics create missed --assignment {assignment}"));
@@ -83,7 +83,7 @@ fn a_node_that_comes_back_catches_up_no_faster_than_the_brokers_throttle() {
     cluster.done("start 3");
     check_rate(&cluster, 3, "missed", 0);
     cluster.wait_until_in_sync();
-    // In sync, nothing is held back any more.
+    // In-sync replicas are not throttled.
     let began = Instant::now();
     cluster.tool("bench produce missed -n 30000 -s 1000 --batch-records 100 --acks all");
     eprintln!("30 MB more were copied in {:?}", began.elapsed());
@@ -91,14 +91,14 @@ fn a_node_that_comes_back_catches_up_no_faster_than_the_brokers_throttle() {
 }
 
 #[test]
-fn a_throttle_that_is_taken_off_holds_nobody_back_any_more() {
+fn removing_a_throttle_releases_followers_immediately() {
     let cluster = LocalCluster::start(3, &[]);
     cluster.tool("topics create held --assignment 1:2");
     cluster.tool("brokers throttle --rate 1");
     cluster.done("stop 2");
     cluster.tool("bench produce held -n 3000 -s 1000 --batch-records 100 --acks 1");
     cluster.done("start 2");
-    // What comes with the first answer is a debt of many days.
+    // At this rate, the first fetch response exceeds the quota for many days.
     let log = cluster.node(2).join("data/held-0/00000000000000000000.log");
     assert!(wait_until(|| fs::metadata(&log).is_ok_and(|log| log.len() > 0)));
     cluster.tool("brokers throttle --clear");

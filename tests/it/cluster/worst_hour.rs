@@ -1,6 +1,6 @@
-//! The hour for which the tools are there: half of a cluster is gone, or hangs. Whatever says how the cluster is must then
-//! not end well, and must name who did not answer. Every command that looks at a cluster has a row here; a new one without
-//! a row fails the test.
+//! The commands on a degraded cluster, where nodes are down or hang. Every command that reports cluster state must then
+//! exit with a non-zero code and name the unreachable nodes. Every command that inspects a cluster needs a row here, or
+//! the test fails.
 
 use std::collections::BTreeSet;
 use std::io::{Read as _, Write as _};
@@ -12,7 +12,7 @@ use std::time::Duration;
 use crate::support::harness::{Ran, logbus, logbus_bin, ran, repository};
 use crate::support::local_cluster::LocalCluster;
 
-/// What is typed behind each native command that only looks; what it needs is made by [`scene`].
+/// Read-only native commands and their arguments. [`prepared_cluster`] creates the resources that they need.
 const LOOKS: &[(&str, &str)] = &[
     ("brokers api-versions", ""),
     ("brokers can-restart", "1"),
@@ -46,13 +46,13 @@ const LOOKS: &[(&str, &str)] = &[
     ("users list", ""),
 ];
 
-/// Commands that look and ask no cluster, or no broker of it.
+/// Read-only commands that do not query a cluster's brokers.
 const ELSEWHERE: &[&str] = &["cluster status", "links list", "metrics get", "metrics list", "metrics subscriptions"];
 
-/// Commands whose question a broker refuses that has no authorizer and no logins, and one about a quota that there is not.
+/// Commands that a broker without an authorizer or authentication rejects, and one that describes a missing quota.
 const NOT_SERVED: &[&str] = &["acls explain", "acls list", "quotas describe", "tokens list"];
 
-/// Others that give a verdict.
+/// Other commands that return a verdict.
 const VERDICTS: &[&str] = &[
     "wait --until in-sync --timeout 3s",
     "wait --until healthy --timeout 3s",
@@ -63,7 +63,7 @@ const VERDICTS: &[&str] = &[
     "top --once",
 ];
 
-/// Kafka's tools that say how a cluster is.
+/// Kafka-named tools that report cluster state.
 const KAFKA_LOOKS: &[&str] = &[
     "kafka-topics --list",
     "kafka-topics --describe",
@@ -75,7 +75,7 @@ const KAFKA_LOOKS: &[&str] = &[
     "kafka-get-offsets --topic clicks",
 ];
 
-/// The scripts that end with a verdict.
+/// Runbook scripts that end with a verdict.
 const SCRIPTS: &[&str] = &[
     "under-replicated-partitions",
     "consumer-lag --sample 0s",
@@ -86,7 +86,7 @@ const SCRIPTS: &[&str] = &[
     "skewed-partitions",
 ];
 
-/// Processes that wait for answers side by side.
+/// Number of commands that run concurrently.
 const AT_ONCE: usize = 8;
 
 fn scene(settings: &[&str]) -> LocalCluster {
@@ -105,7 +105,7 @@ fn scene_on(cluster: LocalCluster) -> LocalCluster {
     cluster
 }
 
-/// Runs all lines, and gives what each came to.
+/// Runs all command lines and returns their results.
 fn run_all(lines: Vec<String>, run: impl Fn(&str) -> Ran + Sync) -> Vec<(String, Ran)> {
     let (waiting, done) = (Mutex::new(lines), Mutex::new(Vec::new()));
     std::thread::scope(|scope| {
@@ -122,13 +122,14 @@ fn run_all(lines: Vec<String>, run: impl Fn(&str) -> Ran + Sync) -> Vec<(String,
     done.into_inner().unwrap()
 }
 
-/// Every face of the tools on a cluster that is not whole: none ends with 0, and each says who is missing.
+/// Runs the native commands, Kafka-named tools and runbooks on a degraded cluster. None may succeed, and each must name
+/// one of `missing`.
 fn nothing_is_green(cluster: &LocalCluster, missing: &[&str]) {
     let mut wrong = Vec::new();
     let mut judge = |line: String, ran: Ran| {
         let said = format!("{}{}", ran.out, ran.err);
         let is_named = missing.iter().any(|who| said.contains(who));
-        // Some of Kafka's tools end with 0 whatever happens, and say on stderr what did.
+        // Some of Kafka's tools always exit with 0, and report errors on stderr.
         let is_green = ran.code == 0 && (ran.err.is_empty() || !line.starts_with("kafka-"));
         if is_green || !is_named {
             wrong.push(format!("--- {line}: exit {}\n{said}", ran.code));
@@ -152,15 +153,20 @@ fn nothing_is_green(cluster: &LocalCluster, missing: &[&str]) {
             ran(command.stdin(Stdio::null()).output().unwrap())
         });
         for (line, ran) in scripts {
-            assert_ne!(ran.code, 4, "{line} says that it did something: {}{}", ran.out, ran.err);
+            assert_ne!(ran.code, 4, "{line} claims to have changed something: {}{}", ran.out, ran.err);
             judge(line, ran);
         }
     }
-    assert!(wrong.is_empty(), "{} answers are green, or name nobody\n{}", wrong.len(), wrong.join("\n"));
+    assert!(
+        wrong.is_empty(),
+        "{} commands succeeded or did not name the missing node\n{}",
+        wrong.len(),
+        wrong.join("\n")
+    );
 }
 
 #[test]
-fn two_of_three_nodes_dead_is_told_by_every_face() {
+fn every_command_reports_two_of_three_nodes_down() {
     let cluster = scene(&[]);
     let addresses: Vec<String> = cluster.bootstrap().split(',').skip(1).map(str::to_owned).collect();
     cluster.done("kill 2 3");
@@ -169,7 +175,7 @@ fn two_of_three_nodes_dead_is_told_by_every_face() {
 }
 
 #[test]
-fn a_lost_controller_is_told_by_every_face_though_other_brokers_serve() {
+fn every_command_reports_a_lost_controller_while_brokers_serve() {
     let cluster = scene_on(LocalCluster::of("--nodes 3 --controllers 1", &[]));
     let address = cluster.bootstrap().split(',').next().unwrap().to_owned();
     cluster.done("kill 1");
@@ -177,8 +183,8 @@ fn a_lost_controller_is_told_by_every_face_though_other_brokers_serve() {
 }
 
 #[test]
-fn a_node_that_hangs_is_named_by_every_face() {
-    // It is not fenced meanwhile: then the cluster itself would say that it is out.
+fn every_command_names_a_hanging_node() {
+    // The node must not be fenced during the test, or the cluster itself would report it.
     let cluster = scene(&["broker.session.timeout.ms=600000"]);
     let hanging = (1..=3).find(|id| *id != cluster.controller()).unwrap();
     let address = cluster.bootstrap().split(',').nth(hanging as usize - 1).unwrap().to_owned();
@@ -187,7 +193,7 @@ fn a_node_that_hangs_is_named_by_every_face() {
     cluster.done(&format!("resume {hanging}"));
 }
 
-/// A way to a broker on which each answer takes its time.
+/// Starts a proxy to a broker that delays every response. Returns the proxy's address.
 fn slow_way(to: String, delay: Duration) -> String {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     let address = listener.local_addr().unwrap().to_string();
@@ -213,7 +219,7 @@ fn carry_slowly(mut from: TcpStream, mut to: TcpStream, delay: Duration) {
 }
 
 #[test]
-fn a_broker_that_takes_seconds_for_an_answer_is_named_by_every_face() {
+fn every_command_names_a_slow_broker() {
     let cluster = scene(&["broker.session.timeout.ms=600000"]);
     let slow = (1..=3).find(|id| *id != cluster.controller()).unwrap();
     let own = cluster.bootstrap().split(',').nth(slow as usize - 1).unwrap().to_owned();
@@ -228,7 +234,7 @@ fn a_broker_that_takes_seconds_for_an_answer_is_named_by_every_face() {
     nothing_is_green(&cluster, &["controller", &format!("broker {slow}"), &way, &own]);
 }
 
-/// Every command, and whether it looks at a cluster.
+/// Collects every command, and whether it inspects a cluster.
 fn commands(command: &clap::Command, path: &str, found: &mut Vec<(String, bool)>) {
     for sub in command.get_subcommands().filter(|sub| sub.get_name() != "help") {
         let path = format!("{path} {}", sub.get_name()).trim().to_owned();
@@ -241,7 +247,7 @@ fn commands(command: &clap::Command, path: &str, found: &mut Vec<(String, bool)>
 }
 
 #[test]
-fn every_command_that_looks_at_a_cluster_has_a_row() {
+fn every_command_that_inspects_a_cluster_has_a_row() {
     let mut all = Vec::new();
     commands(&logbus::cli::command(), "", &mut all);
     let looks: BTreeSet<&str> = all.iter().filter(|(_, looks)| *looks).map(|(path, _)| path.as_str()).collect();
@@ -250,7 +256,7 @@ fn every_command_that_looks_at_a_cluster_has_a_row() {
         .iter()
         .filter(|path| !rows.contains(*path) && !ELSEWHERE.contains(path) && !NOT_SERVED.contains(path))
         .collect();
-    assert!(without.is_empty(), "give these a row in LOOKS: {without:?}");
+    assert!(without.is_empty(), "add these to INSPECTING: {without:?}");
     let gone: Vec<_> = rows.iter().filter(|path| !looks.contains(*path)).collect();
-    assert!(gone.is_empty(), "these do not look at a cluster: {gone:?}");
+    assert!(gone.is_empty(), "these do not inspect a cluster: {gone:?}");
 }

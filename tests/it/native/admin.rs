@@ -16,7 +16,7 @@ fn a_started_broker_is_healthy_and_ready() {
 }
 
 #[test]
-fn the_cluster_links_to_its_brokers_and_they_say_where_they_listen() {
+fn the_cluster_links_to_its_brokers_and_their_endpoints() {
     let broker = Broker::start();
     let cluster = cluster(&broker);
     let resource = get(&broker, &cluster).json();
@@ -43,7 +43,7 @@ fn a_topic_can_be_created_read_and_deleted() {
 
     let tried = request(&broker, "POST", &topics, &wanted.replace("}]", "}],\"validate_only\":true"));
     assert_eq!(tried.status, 200, "{}", tried.body);
-    assert_eq!(get(&broker, &format!("{topics}/clicks")).status, 404, "only asked about");
+    assert_eq!(get(&broker, &format!("{topics}/clicks")).status, 404, "validate_only changes nothing");
 
     let created = request(&broker, "POST", &topics, &wanted);
     assert_eq!((created.status, &created.json()["partitions_count"]), (201, &json!(3)), "{}", created.body);
@@ -67,7 +67,7 @@ fn a_topic_can_be_created_read_and_deleted() {
 }
 
 #[test]
-fn pages_of_other_sites_and_names_pointed_here_are_not_answered() {
+fn rejects_foreign_origins_and_unknown_hosts() {
     let broker = Broker::start();
     let topics = format!("{}/topics", cluster(&broker));
     let own = broker.admin().trim_start_matches("http://").to_owned();
@@ -84,7 +84,7 @@ fn pages_of_other_sites_and_names_pointed_here_are_not_answered() {
 }
 
 #[test]
-fn a_daemon_is_scraped_by_its_address_and_by_names_that_are_allowed() {
+fn metrics_are_served_for_the_listener_address_and_allowed_hosts() {
     let broker = Broker::with(&["logbus.admin.allowed.hosts=ops.example.org"]);
     let port = broker.admin().rsplit_once(':').unwrap().1.to_owned();
     for (host, status) in [("127.0.0.1", 200), ("ops.example.org", 200), ("dev.example.org", 421)] {
@@ -94,7 +94,7 @@ fn a_daemon_is_scraped_by_its_address_and_by_names_that_are_allowed() {
 }
 
 #[test]
-fn a_group_named_by_dots_has_a_link_of_its_own() {
+fn a_group_named_with_dots_has_a_working_link() {
     let broker = Broker::start();
     let groups = format!("{}/consumer-groups", cluster(&broker));
     let backup = tempfile::tempdir().unwrap();
@@ -109,7 +109,7 @@ fn a_group_named_by_dots_has_a_link_of_its_own() {
 }
 
 #[test]
-fn what_is_not_there_or_not_understood_is_said_in_json() {
+fn not_found_and_bad_request_errors_are_json() {
     let broker = Broker::start();
     let topics = format!("{}/topics", cluster(&broker));
     for (answer, status) in [
@@ -128,7 +128,7 @@ fn what_is_not_there_or_not_understood_is_said_in_json() {
 }
 
 #[test]
-fn the_metrics_page_counts_what_clients_did() {
+fn metrics_count_client_requests() {
     let broker = Broker::start();
     let out = logbus(["topics", "create", "counted", "-b", &broker.bootstrap()]).output().unwrap();
     assert!(out.status.success(), "{}", String::from_utf8_lossy(&out.stderr));
@@ -142,12 +142,12 @@ fn the_metrics_page_counts_what_clients_did() {
 }
 
 #[test]
-fn every_route_of_the_document_is_served() {
+fn every_openapi_route_is_served() {
     let broker = Broker::start();
     let document = get(&broker, "/openapi.json").json();
     let id = cluster(&broker).rsplit('/').next().unwrap().to_owned();
     for (path, operations) in document["paths"].as_object().unwrap() {
-        // A stream of events has no end; it has a test of its own.
+        // An event stream never ends, so it has its own test.
         let is_stream = !operations["get"]["responses"]["200"]["content"]["text/event-stream"].is_null();
         if operations["get"].is_null() || is_stream {
             continue;
@@ -163,19 +163,19 @@ fn every_route_of_the_document_is_served() {
             .replace("{transactional_id}", "nosuch")
             .replace("{offset}", "0");
         let mut answer = Answer { status: 0, body: String::new() };
-        // The first question about a group makes the broker create the topic that holds groups: 503 for a moment.
+        // The first group request makes the broker create the offsets topic, so it briefly returns 503.
         wait_until(|| {
             answer = get(&broker, &filled);
             answer.status < 500
         });
-        // A missing topic is a refusal of the handler; a missing route is not.
-        assert!(!answer.body.contains("HTTP 404"), "{path} is in the document and not in the router");
+        // A 404 for a missing topic comes from the handler. Only the router's fallback returns this text.
+        assert!(!answer.body.contains("HTTP 404"), "{path} is in the OpenAPI document but not in the router");
         assert!(answer.status < 500, "{path}: {}", answer.body);
     }
 }
 
 #[test]
-fn events_are_sent_as_they_happen_and_end_with_the_broker() {
+fn events_are_streamed_until_the_broker_stops() {
     let mut broker = Broker::start();
     let admin = broker.admin().trim_start_matches("http://").to_owned();
     let mut stream = TcpStream::connect(&admin).unwrap();
@@ -183,7 +183,7 @@ fn events_are_sent_as_they_happen_and_end_with_the_broker() {
     write!(stream, "GET {}/events HTTP/1.1\r\nHost: {admin}\r\n\r\n", cluster(&broker)).unwrap();
     let mut lines = BufReader::new(stream).lines().map_while(Result::ok);
     assert_eq!(lines.next().as_deref(), Some("HTTP/1.1 200 OK"));
-    // A first look is no change; what comes after it is.
+    // The first poll produces no events. Only later changes do.
     let picture = format!("{}/picture", cluster(&broker));
     for topic in ["first", "second"] {
         let made = logbus(["topics", "create", topic, "-b", &broker.bootstrap()]).output().unwrap();
@@ -192,5 +192,5 @@ fn events_are_sent_as_they_happen_and_end_with_the_broker() {
     }
     assert!(lines.any(|line| line.contains("\"text\":\"topic second created\"")));
     assert!(broker.terminate().success());
-    assert_eq!(lines.last().as_deref(), Some(""), "the answer is whole");
+    assert_eq!(lines.last().as_deref(), Some(""), "the response is complete");
 }

@@ -68,7 +68,7 @@ fn a_group_without_members_is_stopped_only_on_evidence() {
     let broker = with_backlog();
     let verdict = || data(&run(&broker, "lag g --sample 100ms -o json"))[0]["verdict"]["is"].take();
     commit(&broker, 0, 2);
-    assert_eq!(verdict(), "no-commit-seen", "a job that works off old records has just committed");
+    assert_eq!(verdict(), "no-commit-seen", "a job that is processing old records has just committed");
     join_and_leave(&broker);
     assert_eq!(verdict(), "stopped", "its last member left after the last commit");
 }
@@ -122,7 +122,7 @@ fn a_running_transaction_is_not_recommended_for_abort_and_the_preview_names_the_
     let by_id = run(&broker, "transactions abort --transactional-id sink").out;
     assert!(by_id.contains("loses all records of this transaction, in t-0") && by_id.contains("fenced"), "{by_id}");
     let by_offset = run(&broker, "transactions abort t:0 --start-offset 0").out;
-    assert!(by_offset.contains("not hanging: transaction sink is Ongoing"), "{by_offset}");
+    assert!(by_offset.contains("not hanging: sink is Ongoing"), "{by_offset}");
 }
 
 #[test]

@@ -1,4 +1,4 @@
-//! The operator's commands on an Apache Kafka: what they say and do there is what they say and do on logbus.
+//! The native commands against Apache Kafka, where they must behave as they do against logbus.
 
 use serde_json::Value;
 
@@ -38,15 +38,15 @@ users:
 ";
 
 #[test]
-fn everything_that_can_be_declared_is_applied_once_and_exported_as_it_is() {
-    let Some(kafka) = ApacheKafka::start("everything_that_can_be_declared") else { return };
+fn a_full_manifest_is_applied_once_and_round_trips_through_export() {
+    let Some(kafka) = ApacheKafka::start("a full manifest on Apache Kafka") else { return };
     let dir = tempfile::tempdir().unwrap();
     let file = dir.path().join("cluster.yaml");
     std::fs::write(&file, FILE).unwrap();
     let file = file.display();
     let applied = done(&kafka, &format!("apply -f {file}"));
-    assert!(applied.out.ends_with("done: 6 of 6 changes\n"), "{}", applied.out);
-    assert_eq!(done(&kafka, &format!("apply -f {file}")).out, "Nothing has to change.\n");
+    assert!(applied.out.ends_with("applied 6 of 6 changes\n"), "{}", applied.out);
+    assert_eq!(done(&kafka, &format!("apply -f {file}")).out, "No changes are needed.\n");
     let text = done(&kafka, "export").out;
     let exported = dir.path().join("exported.yaml");
     std::fs::write(&exported, &text).unwrap();
@@ -57,7 +57,7 @@ fn everything_that_can_be_declared_is_applied_once_and_exported_as_it_is() {
         "{text}"
     );
     assert!(!text.contains("secret") && !text.contains("password"), "{text}");
-    assert_eq!(done(&kafka, &format!("plan -f {}", exported.display())).out, "Nothing has to change.\n");
+    assert_eq!(done(&kafka, &format!("plan -f {}", exported.display())).out, "No changes are needed.\n");
 
     std::fs::write(dir.path().join("cluster.yaml"), "acls: {}\n").unwrap();
     let refused = run(&kafka, &format!("plan -f {file}"));
@@ -71,7 +71,7 @@ fn everything_that_can_be_declared_is_applied_once_and_exported_as_it_is() {
 }
 
 #[test]
-fn health_waits_resets_copies_and_reports_are_the_same_there() {
+fn health_wait_reset_copy_and_reports_work_on_apache_kafka() {
     let Some(kafka) = ApacheKafka::start("health_waits_resets_copies_and_reports") else { return };
     done(&kafka, "topics create from -p 3 -r 1");
     done(&kafka, "topics create to -p 3 -r 1");
@@ -82,13 +82,13 @@ fn health_waits_resets_copies_and_reports_are_the_same_there() {
 
     done(&kafka, "groups reset-offsets g --topic from --to-latest --execute");
     let reset = done(&kafka, "groups reset-offsets g --topic from --to-earliest --execute");
-    let line = reset.err.lines().find_map(|line| line.strip_prefix("the way back: logbus ")).unwrap().to_owned();
+    let line = reset.err.lines().find_map(|line| line.strip_prefix("to undo: logbus ")).unwrap().to_owned();
     let health = run(&kafka, "health --disk 100 --p99 10s -o json");
     let checks = json(&health);
     let lag = checks.as_array().unwrap().iter().find(|check| check["check"] == "consumer lag").unwrap();
     assert_eq!((health.code, &lag["level"], &lag["value"]), (0, &"warn".into(), &2000.0.into()), "{}", health.err);
     let unknown = checks.as_array().unwrap().iter().filter(|check| check["level"] == "unknown").count();
-    assert_eq!(unknown, 1, "only the capacity of the network is not told: {checks}");
+    assert_eq!(unknown, 1, "only the network capacity is unknown: {checks}");
     done(&kafka, &line);
     assert_eq!(run(&kafka, "wait --until lag-below=0 g --timeout 5s").code, 0);
     assert_eq!(json(&done(&kafka, "groups clone g h --execute -o json"))["moves"].as_array().unwrap().len(), 3);
@@ -102,7 +102,7 @@ fn health_waits_resets_copies_and_reports_are_the_same_there() {
     let stale = json(&done(&kafka, "report stale --older-than 0s -o json"));
     assert!(stale.as_array().unwrap().iter().any(|row| row["name"] == "from"), "{stale}");
 
-    // Who shares a topic reads it, too.
+    // A topic that a share group reads is in use too.
     let is_in_use = || {
         let told = run(&kafka, "report stale --older-than 0s -o name");
         told.code == 0 && !told.out.lines().any(|name| name == "from")

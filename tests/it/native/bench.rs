@@ -1,4 +1,4 @@
-//! `logbus bench`: its load reaches the broker whole, and its yardsticks answer.
+//! `logbus bench`: all of its load reaches the broker, and its baselines work.
 
 use std::io::{BufRead as _, BufReader};
 use std::process::{Child, Stdio};
@@ -7,12 +7,12 @@ use serde_json::Value;
 
 use crate::support::harness::{Broker, free_port, logbus};
 
-/// Runs `logbus bench …` and gives its JSON.
+/// Runs `logbus bench …` and returns its JSON data.
 fn bench(words: &str) -> Value {
     let out = logbus(["bench"]).args(words.split_whitespace()).args(["-o", "json"]).output().unwrap();
     let stderr = String::from_utf8_lossy(&out.stderr);
     assert!(out.status.success(), "bench {words}: {stderr}");
-    assert_eq!(stderr, "", "no noise in pipes");
+    assert_eq!(stderr, "", "nothing is printed to a piped stderr");
     serde_json::from_slice::<Value>(&out.stdout).unwrap()["data"].take()
 }
 
@@ -24,7 +24,7 @@ fn broker_with(topic: &str, partitions: u32) -> Broker {
 }
 
 #[test]
-fn what_bench_produces_bench_consumes_over_any_number_of_connections() {
+fn consume_reads_all_produced_records_over_any_number_of_connections() {
     let broker = broker_with("load", 3);
     let (at, pid) = (broker.bootstrap(), broker.pid());
     let mut all = 0;
@@ -35,11 +35,7 @@ fn what_bench_produces_bench_consumes_over_any_number_of_connections() {
         ));
         assert_eq!((made["records"].as_u64(), made["bytes"].as_u64()), (Some(3000), Some(300_000)));
         assert!(made["broker"]["rss_bytes"].as_u64() > Some(1 << 20), "{made}");
-        assert_eq!(
-            made["latency"]["p50_ms"].as_f64() > Some(0.0),
-            acks != "0",
-            "an answer that never comes has no time"
-        );
+        assert_eq!(made["latency"]["p50_ms"].as_f64() > Some(0.0), acks != "0", "acks=0 has no latency");
         all += 3000;
     }
     for connections in [1, 2, 5] {
@@ -49,12 +45,12 @@ fn what_bench_produces_bench_consumes_over_any_number_of_connections() {
 }
 
 #[test]
-fn a_rate_is_kept_and_latency_counts_every_record_both_ways() {
+fn respects_the_rate_and_measures_ack_and_end_to_end_latency() {
     let broker = broker_with("paced", 1);
     let at = broker.bootstrap();
     let made = bench(&format!("produce paced -n 400 --batch-records 1 --rate 2000 --connections 4 -b {at}"));
     assert_eq!(made["records"].as_u64(), Some(400));
-    assert!(made["seconds"].as_f64() >= Some(0.19), "400 records at 2,000 a second: {made}");
+    assert!(made["seconds"].as_f64() >= Some(0.19), "400 records at 2,000 per second: {made}");
     let timed = bench(&format!("latency paced --rate 500 --duration 500ms -b {at}"));
     assert_eq!((timed["sent"].as_u64(), timed["received"].as_u64()), (Some(250), Some(250)));
     for way in ["ack", "end_to_end"] {
@@ -63,11 +59,15 @@ fn a_rate_is_kept_and_latency_counts_every_record_both_ways() {
     }
     let words = "latency paced --rate 2000 --batch-records 50 --consumers 3 --duration 500ms";
     let fanned = bench(&format!("{words} -b {at}"));
-    assert_eq!((fanned["sent"].as_u64(), fanned["received"].as_u64()), (Some(1000), Some(3000)), "each reads all");
+    assert_eq!(
+        (fanned["sent"].as_u64(), fanned["received"].as_u64()),
+        (Some(1000), Some(3000)),
+        "each consumer reads all records"
+    );
 }
 
 #[test]
-fn idle_connections_and_partitions_are_counted_and_let_go() {
+fn idle_connections_and_partitions_are_counted_and_released() {
     let broker = Broker::start();
     let (at, pid) = (broker.bootstrap(), broker.pid());
     let held = bench(&format!("connections 100 --hold 100ms --broker-pid {pid} -b {at}"));
@@ -76,11 +76,11 @@ fn idle_connections_and_partitions_are_counted_and_let_go() {
     let made = bench(&format!("partitions 25 --topics 4 --hold 0s --broker-pid {pid} -b {at}"));
     assert_eq!((made["partitions"].as_u64(), made["topics"].as_u64()), (Some(25), Some(4)));
     let left = logbus(["topics", "list", "-o", "name", "-b", &at]).output().unwrap();
-    assert_eq!(String::from_utf8_lossy(&left.stdout), "", "its topics are gone again");
+    assert_eq!(String::from_utf8_lossy(&left.stdout), "", "its topics are deleted");
 }
 
 #[test]
-fn the_floor_is_measured_in_the_directory_that_was_named() {
+fn the_floor_is_measured_in_the_given_directory() {
     let directory = tempfile::tempdir().unwrap();
     let floor = bench(&format!("floor --bytes 4MiB --dir {}", directory.path().display()));
     for way in ["in", "out"] {
@@ -89,7 +89,7 @@ fn the_floor_is_measured_in_the_directory_that_was_named() {
     }
 }
 
-/// A null broker that ends with its test.
+/// A null broker process that is killed on drop.
 struct Null(Child);
 
 impl Drop for Null {
@@ -100,7 +100,7 @@ impl Drop for Null {
 }
 
 #[test]
-fn the_null_broker_takes_produce_from_bench_and_from_the_ordinary_producer() {
+fn the_null_broker_accepts_records_from_bench_and_produce() {
     let at = format!("127.0.0.1:{}", free_port());
     let mut command = logbus(["bench", "null-broker", "--partitions", "2", "--listener", &at]);
     let mut null = Null(command.stdout(Stdio::piped()).spawn().unwrap());

@@ -1,5 +1,5 @@
-//! Boards that people have load, and show data: Prometheus scrapes three brokers as `docs/monitoring/prometheus.yml` says, and is
-//! asked what the boards ask. The queries stand here in a short form: how a series is taken, its name, the labels that matter.
+//! Checks that common dashboards show data. Prometheus scrapes three brokers with `docs/monitoring/prometheus.yml`, and
+//! runs the dashboards' queries. Each query is abbreviated to its aggregation, metric name and relevant labels.
 
 use std::process::{Child, Command, Stdio};
 
@@ -9,16 +9,16 @@ use crate::support::harness::{feed, free_port, logbus, ran, repository, skip, wa
 use crate::support::http::ask;
 use crate::support::local_cluster::LocalCluster;
 
-/// How a board takes a series.
+/// Aggregation that a dashboard applies to a series.
 #[derive(Clone, Copy)]
 enum Take {
-    /// As it is.
+    /// No aggregation.
     Plain,
     Sum,
-    /// The sum by these labels.
+    /// Sum by these labels.
     SumBy(&'static str),
     AvgBy(&'static str),
-    /// The sum of what came a second.
+    /// Sum of per-second rates.
     Rate,
     RateBy(&'static str),
 }
@@ -39,10 +39,11 @@ impl Take {
 }
 
 const POD: &str = "kubernetes_pod_name";
-/// Labels that a board asks for beside those of its own place.
+/// A label filter that is added to the dashboard's own selector.
 const TOPIC: &str = r#"topic=~".+""#;
 
-/// Strimzi's `strimzi-kafka`. Queries about the JVM, containers and volumes are left out: Kubernetes answers them.
+/// Strimzi's `strimzi-kafka`. Queries about the JVM, containers and volumes are omitted, because Kubernetes provides
+/// that data.
 const STRIMZI: &[(Take, &str, &str)] = &[
     (Sum, "kafka_server_replicamanager_leadercount", ""),
     (Sum, "kafka_controller_kafkacontroller_activecontrollercount", ""),
@@ -69,7 +70,7 @@ const STRIMZI: &[(Take, &str, &str)] = &[
     (Plain, "kafka_log_log_size", r#"topic=~".+",partition=~".+""#),
 ];
 
-/// kafka_exporter's overview. It shows one instance.
+/// kafka_exporter's overview dashboard, which shows one instance.
 const KAFKA_EXPORTER: &[(Take, &str, &str)] = &[
     (SumBy("topic"), "kafka_topic_partitions", TOPIC),
     (RateBy("topic"), "kafka_topic_partition_current_offset", TOPIC),
@@ -77,7 +78,7 @@ const KAFKA_EXPORTER: &[(Take, &str, &str)] = &[
     (SumBy("consumergroup, topic"), "kafka_consumergroup_lag", TOPIC),
 ];
 
-/// kminion's board of a whole cluster.
+/// kminion's cluster dashboard.
 const KMINION: &[(Take, &str, &str)] = &[
     (Plain, "kminion_kafka_cluster_info", r#"broker_count="3",cluster_version=~"v.+""#),
     (Plain, "kminion_kafka_broker_info", r#"broker_id=~".+",address=~".+",port=~".+",is_controller="true""#),
@@ -87,7 +88,7 @@ const KMINION: &[(Take, &str, &str)] = &[
     (RateBy(POD), "kminion_exporter_offset_consumer_records_consumed_total", ""),
 ];
 
-/// A Prometheus of the test's own.
+/// A Prometheus process for one test.
 struct Prometheus {
     process: Child,
     address: String,
@@ -95,7 +96,8 @@ struct Prometheus {
 }
 
 impl Prometheus {
-    /// As the documents have it, but for the addresses and a shorter interval. `None`, and a line on stderr, where there is none.
+    /// Starts Prometheus with the documented config, but with these addresses and a shorter interval. Returns `None`
+    /// and logs a skip if it is not installed.
     fn start(brokers: &[String]) -> Option<Prometheus> {
         let directory = tempfile::tempdir().unwrap();
         let documents = repository().join("docs/monitoring");
@@ -112,7 +114,7 @@ impl Prometheus {
         command.current_dir(directory.path()).args(["--config.file=prometheus.yml", "--storage.tsdb.path=data"]);
         command.args(["--log.level=error", &format!("--web.listen-address={address}")]).stdout(Stdio::null());
         let Ok(process) = command.spawn() else {
-            skip("boards that people have", "no prometheus");
+            skip("third-party dashboards", "no prometheus");
             return None;
         };
         Some(Prometheus { process, address, _directory: directory })
@@ -123,7 +125,7 @@ impl Prometheus {
         answer.ok().and_then(|answer| serde_json::from_str(&answer.body).ok()).unwrap_or_default()
     }
 
-    /// Whether a query finds anything.
+    /// Returns whether a query has any result.
     fn has(&self, query: &str) -> bool {
         let escaped: String = query.bytes().map(|byte| format!("%{byte:02X}")).collect();
         let answer = self.get(&format!("/api/v1/query?query={escaped}"));
@@ -139,7 +141,7 @@ impl Drop for Prometheus {
     }
 }
 
-/// Three brokers that were used: records, groups, and requests that were refused.
+/// Starts three brokers with the exporters' metric names enabled, and creates a topic.
 fn used_cluster() -> LocalCluster {
     let exporters = "logbus.metrics.exporters=kafka_exporter,kminion";
     let cluster = LocalCluster::start(3, &[exporters, "offsets.topic.num.partitions=3"]);
@@ -147,18 +149,18 @@ fn used_cluster() -> LocalCluster {
     cluster
 }
 
-/// Keeps all series moving. What fails on a slow machine is done again.
+/// Generates traffic for all series. Failures on a slow machine are ignored, because the caller retries.
 fn use_it(cluster: &LocalCluster) {
     let produce = || logbus(["produce", "orders", "-k", ":", "-b", cluster.bootstrap()]);
     let lines: String = (0..30).map(|n| format!("k{n}:v{n}\n")).collect();
     feed(&mut produce(), &lines);
-    // More than the topic takes.
+    // Larger than the topic's max.message.bytes.
     feed(&mut produce(), &format!("k:{}\n", "x".repeat(2_000)));
     cluster.try_tool("groups reset-offsets billing --topic orders --to-latest --execute");
 }
 
 #[test]
-fn boards_made_for_kafka_and_its_exporters_show_data() {
+fn dashboards_for_kafka_and_its_exporters_show_data() {
     let cluster = used_cluster();
     let brokers: Vec<String> = cluster.status().iter().map(|node| node["admin"].as_str().unwrap().to_owned()).collect();
     let Some(prometheus) = Prometheus::start(&brokers) else { return };
@@ -187,7 +189,7 @@ fn boards_made_for_kafka_and_its_exporters_show_data() {
     }
 }
 
-/// What `docs/monitoring/grafana.json` asks.
+/// Returns the queries of `docs/monitoring/grafana.json`.
 fn own_board() -> Vec<String> {
     let text = std::fs::read_to_string(repository().join("docs/monitoring/grafana.json")).unwrap();
     let board: Value = serde_json::from_str(&text).unwrap();
@@ -202,7 +204,7 @@ fn own_board() -> Vec<String> {
     found
 }
 
-/// Prometheus finds nothing to say of a page.
+/// Asserts that `promtool check metrics` has no complaints.
 fn lint(page: &str) {
     let ran = ran({
         let mut command = Command::new("promtool");
@@ -220,7 +222,7 @@ fn lint(page: &str) {
 }
 
 #[test]
-fn the_alerts_and_the_example_are_what_prometheus_takes() {
+fn promtool_accepts_the_alerts_and_the_example_config() {
     let check = |words: [&str; 3]| {
         Command::new("promtool").current_dir(repository().join("docs/monitoring")).args(words).output()
     };

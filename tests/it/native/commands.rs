@@ -1,4 +1,4 @@
-//! The native commands against a running broker: answers, exit codes, hints.
+//! The native commands against a running broker: output, exit codes and hints.
 
 use serde_json::Value;
 
@@ -27,15 +27,15 @@ fn produce(broker: &Broker, words: &str, lines: &str) -> Ran {
 }
 
 #[test]
-fn a_topic_lives_from_create_to_delete() {
+fn topic_lifecycle_from_create_to_delete() {
     let broker = Broker::start();
     assert_eq!(
         done(&broker, "topics create clicks -p 3 -c retention.ms=60000"),
-        "created clicks: 3 partitions, RF 1\n"
+        "created topic clicks (3 partitions, replication factor 1)\n"
     );
     let again = run(&broker, "topics create clicks");
     assert_eq!(again.code, 1);
-    assert!(again.err.starts_with("error: cannot create clicks: "), "{}", again.err);
+    assert!(again.err.starts_with("error: cannot create topic clicks: "), "{}", again.err);
     assert!(again.err.contains("\nhint: "), "{}", again.err);
     assert_eq!(run(&broker, "topics create clicks --if-not-exists").code, 0);
     assert_eq!(done(&broker, "topics list -o name"), "clicks\n");
@@ -50,12 +50,12 @@ fn a_topic_lives_from_create_to_delete() {
     done(&broker, "configs unset --topic clicks min.insync.replicas");
     assert!(done(&broker, "topics delete clicks").contains("Nothing was changed"));
     assert_eq!(done(&broker, "topics list -o name"), "clicks\n");
-    assert_eq!(done(&broker, "topics delete clicks --yes"), "deleted clicks\n");
+    assert_eq!(done(&broker, "topics delete clicks --yes"), "deleted topic clicks\n");
     assert_eq!(run(&broker, "topics describe clicks").code, 1);
 }
 
 #[test]
-fn records_come_back_as_they_were_sent() {
+fn records_round_trip_through_produce_and_consume() {
     let broker = Broker::start();
     done(&broker, "topics create clicks -p 6");
     let lines: String = (0..2_000).map(|n| format!("k{}:v{n}\n", n % 50)).collect();
@@ -81,7 +81,7 @@ fn records_come_back_as_they_were_sent() {
 }
 
 #[test]
-fn a_group_commits_resumes_and_is_moved() {
+fn a_group_commits_resumes_and_is_reset() {
     let broker = Broker::start();
     done(&broker, "topics create orders -p 2");
     let lines: String = (0..100).map(|n| format!("k{n}:v{n}\n")).collect();
@@ -113,7 +113,7 @@ fn a_group_commits_resumes_and_is_moved() {
     assert_eq!(exported.lines().count(), 2, "{exported}");
 
     done(&broker, "groups delete-offsets billing --topic orders:1 --yes");
-    assert_eq!(done(&broker, "groups delete billing --yes"), "deleted billing\n");
+    assert_eq!(done(&broker, "groups delete billing --yes"), "deleted group billing\n");
     assert_eq!(run(&broker, "groups describe billing").code, 1);
 }
 
@@ -140,7 +140,7 @@ fn a_topic_is_trimmed_to_an_offset_a_time_or_its_end() {
     };
     let plan = done(&broker, "topics trim t -p 0 --offset 3");
     assert!(
-        plan.ends_with("would delete 3 records in 1 partitions. Nothing was changed: add --yes to delete.\n"),
+        plan.ends_with("would delete 3 records in 1 partition. Nothing was changed: add --yes to delete.\n"),
         "{plan}"
     );
     assert_eq!(starts(), 0);
@@ -156,7 +156,7 @@ fn a_topic_is_trimmed_to_an_offset_a_time_or_its_end() {
 }
 
 #[test]
-fn a_tool_answers_to_its_java_class_too() {
+fn a_tool_can_be_run_by_its_java_class_name() {
     let broker = Broker::start();
     done(&broker, "topics create t -p 1");
     assert_eq!(produce(&broker, "produce t", "a\nb\n").code, 0);
@@ -174,7 +174,7 @@ fn a_tool_answers_to_its_java_class_too() {
 }
 
 #[test]
-fn quotas_and_passwords_live_from_set_to_unset() {
+fn quotas_and_scram_credentials_are_set_and_removed() {
     let broker = Broker::start();
     let run = |words: &str| ran(logbus(words.split(' ')).args(["-b", &broker.bootstrap()]).output().unwrap());
     let done = |words: &str| {
@@ -194,24 +194,34 @@ fn quotas_and_passwords_live_from_set_to_unset() {
 
     let words = ["users", "set-scram", "alice", "--iterations", "8192", "-b", &broker.bootstrap()];
     let tried = feed(logbus(words).arg("--dry-run"), "secret\n");
-    let sentence = "alice would log in with SCRAM-SHA-512; it has no password for that yet\n";
+    let sentence = "would set the SCRAM-SHA-512 credential of user alice; the user does not have one yet\n";
     assert!(tried.code == 0 && tried.out.starts_with(sentence), "{}{}", tried.out, tried.err);
     assert_eq!(done("users list"), "");
     let given = feed(&mut logbus(words), "secret\n");
-    assert_eq!((given.code, given.out.as_str()), (0, "alice can log in with SCRAM-SHA-512\n"), "{}", given.err);
+    assert_eq!(
+        (given.code, given.out.as_str()),
+        (0, "set the SCRAM-SHA-512 credential of user alice\n"),
+        "{}",
+        given.err
+    );
     assert_eq!(done("users list"), "USER   MECHANISM      ITERATIONS\nalice  SCRAM-SHA-512        8192\n");
     assert_eq!(run("users list alice bob").code, 4);
     assert_eq!(run("users delete-scram alice -m sha-256").code, 1);
     assert_eq!(run("users delete-scram alice -m sha-256 --dry-run").code, 1);
     let tried = done("users delete-scram alice --dry-run");
-    assert!(tried.starts_with("alice would no longer log in with SCRAM-SHA-512, and could not log in "), "{tried}");
+    assert!(
+        tried.starts_with(
+            "would delete the SCRAM-SHA-512 credential of user alice; the user could no longer authenticate "
+        ),
+        "{tried}"
+    );
     assert_eq!(done("users list").lines().count(), 2);
     done("users delete-scram alice");
     assert_eq!(done("users list"), "");
 }
 
 #[test]
-fn a_dry_run_says_what_would_go_and_leaves_it() {
+fn a_dry_run_describes_the_change_without_applying_it() {
     let broker = Broker::with(&["auto.create.topics.enable=false"]);
     done(&broker, "topics create clicks -p 2");
     assert_eq!(produce(&broker, "produce clicks", "a\nb\n").code, 0);
@@ -227,16 +237,16 @@ fn a_dry_run_says_what_would_go_and_leaves_it() {
     let directory = json(&broker, "brokers log-dirs")[0]["path"].as_str().unwrap().to_owned();
     let move_dir = format!("partitions move-dir clicks:0 --broker 1 --to {directory}");
     for (words, beginning) in [
-        ("topics delete clicks", "would delete clicks: 2 partitions, 2 records"),
+        ("topics delete clicks", "would delete topic clicks (2 partitions, 2 records"),
         ("topics trim clicks --all", "TOPIC "),
-        ("groups delete readers", "would delete readers: Empty, 0 members"),
-        ("groups delete-offsets readers --topic clicks", "would delete the offset of clicks-0"),
-        ("partitions reassign cancel", "Nothing is moving."),
+        ("groups delete readers", "would delete group readers (Empty, 0 members)"),
+        ("groups delete-offsets readers --topic clicks", "would delete the committed offset of clicks-0"),
+        ("partitions reassign cancel", "No reassignment is in progress."),
         ("partitions elect --all --unclean", "No partition needs an election."),
-        ("topics alter clicks -p 4", "clicks would have 4 partitions"),
+        ("topics alter clicks -p 4", "topic clicks would have 4 partitions"),
         ("configs set --topic clicks retention.ms=5", "would change retention.ms of topic clicks"),
-        ("brokers throttle --rate 5MB --topic clicks", "replication of 1 topics would be held to 5000000 B/s"),
-        ("brokers throttle --clear", "would take the rates off 0 topics"),
+        ("brokers throttle --rate 5MB --topic clicks", "would throttle replication of 1 topic to 5000000 B/s"),
+        ("brokers throttle --clear", "would remove throttles from 0 topics"),
         (move_dir.as_str(), "TOPIC   P  BROKER  TO"),
     ] {
         let said = done(&broker, &format!("{words} --dry-run"));
@@ -266,7 +276,7 @@ fn a_dry_run_says_what_would_go_and_leaves_it() {
 }
 
 #[test]
-fn what_a_command_changes_it_tells_programs_as_the_kafka_named_tools_do() {
+fn changes_have_the_same_structured_output_as_in_the_kafka_named_tools() {
     let broker = Broker::with(&["auto.create.topics.enable=false"]);
     done(&broker, "topics create clicks orders -p 2");
     done(&broker, "groups reset-offsets readers --topic clicks --to-earliest --execute");
@@ -286,11 +296,11 @@ fn what_a_command_changes_it_tells_programs_as_the_kafka_named_tools_do() {
     let partly = run(&broker, "topics delete orders nothing --yes -o csv");
     assert_eq!(partly.code, 4);
     assert!(partly.out.contains("\ndelete,topic,orders,yes,\n"), "{}", partly.out);
-    assert!(partly.out.contains("\ndelete,topic,nothing,no,cannot delete nothing: "), "{}", partly.out);
+    assert!(partly.out.contains("\ndelete,topic,nothing,no,cannot delete topic nothing: "), "{}", partly.out);
 }
 
 #[test]
-fn the_broker_says_who_it_is_and_what_it_speaks() {
+fn lists_broker_ids_and_api_versions() {
     let broker = Broker::start();
     assert_eq!(done(&broker, "brokers list -o name"), "1\n");
     let apis = json(&broker, "brokers api-versions");
@@ -298,7 +308,7 @@ fn the_broker_says_who_it_is_and_what_it_speaks() {
 }
 
 #[test]
-fn a_cluster_that_is_not_there_is_exit_code_3_with_a_hint() {
+fn an_unreachable_cluster_is_exit_code_3_with_a_hint() {
     let address = format!("127.0.0.1:{}", free_port());
     let ran = ran(logbus(["topics", "list", "-b", &address]).output().unwrap());
     assert_eq!(ran.code, 3, "{}", ran.err);
@@ -307,14 +317,14 @@ fn a_cluster_that_is_not_there_is_exit_code_3_with_a_hint() {
 }
 
 #[test]
-fn a_wrong_command_line_is_exit_code_2() {
+fn a_usage_error_is_exit_code_2() {
     for words in [&["topics", "frobnicate"][..], &["topics", "list", "-b", "nowhere"], &["consume"]] {
         assert_eq!(ran(logbus(words).output().unwrap()).code, 2, "{words:?}");
     }
 }
 
 #[test]
-fn a_group_with_members_is_moved_when_they_may_be_sent_away() {
+fn a_group_with_members_is_reset_only_with_evict() {
     let broker = Broker::start();
     done(&broker, "topics create clicks");
     produce(&broker, "produce clicks", "a\nb\n");
@@ -326,9 +336,9 @@ fn a_group_with_members_is_moved_when_they_may_be_sent_away() {
     let joined = || json(&broker, "groups list").as_array().unwrap().iter().any(|group| group["state"] == "Stable");
     assert!(crate::support::harness::wait_until(joined), "the consumer never joined");
     let reset = "groups reset-offsets live --topic clicks --to-offset 1 --execute";
-    // What is refused is not promised either.
+    // A dry run must fail whenever the real run would.
     for (words, really, why) in [
-        ("groups reset-offsets live --topic clicks --to-offset 1", "--execute", "has 1 member"),
+        ("groups reset-offsets live --topic clicks --to-offset 1", "--execute", "has 1 active member"),
         ("groups delete live", "--yes", "The group is not empty."),
         ("groups delete-offsets live --topic clicks", "--yes", "actively subscribed to it."),
     ] {
@@ -339,10 +349,10 @@ fn a_group_with_members_is_moved_when_they_may_be_sent_away() {
         }
     }
     let asked = done(&broker, &format!("{reset} --evict"));
-    assert!(asked.contains("would be sent away from live. Nothing was changed"), "{asked}");
+    assert!(asked.contains("would remove these members from group live. Nothing was changed"), "{asked}");
     let moved = run(&broker, &format!("{reset} --evict --yes -o json"));
     assert_eq!(moved.code, 0, "{}", moved.err);
-    assert!(moved.err.contains("sent away "), "{}", moved.err);
+    assert!(moved.err.contains("removed members: "), "{}", moved.err);
     let plan: Value = serde_json::from_str(&moved.out).unwrap();
     assert_eq!(plan["data"]["moves"][0]["new"], 1);
     consumer.kill().unwrap();
@@ -355,7 +365,7 @@ fn a_cluster_its_directories_and_its_metrics_are_shown() {
     done(&broker, "topics create clicks -p 3");
     let cluster = json(&broker, "cluster describe");
     assert_eq!(done(&broker, "cluster id").trim(), cluster["cluster_id"]);
-    // How much is free on the disk changes meanwhile.
+    // Compare only the paths, because free space changes between the calls.
     let paths = |words: &str| {
         json(&broker, words).as_array().unwrap().iter().map(|dir| dir["path"].clone()).collect::<Vec<_>>()
     };
@@ -369,15 +379,15 @@ fn a_cluster_its_directories_and_its_metrics_are_shown() {
     let watched = metrics(&format!("watch {count} -n 2 -i 100ms"));
     assert!(watched.code == 0 && watched.out.lines().nth(1).unwrap().ends_with("+0.0/s"), "{}", watched.out);
     let missing = metrics("get nothing");
-    assert!(missing.code == 1 && missing.err.contains("hint: `logbus metrics list`"), "{}", missing.err);
+    assert!(missing.code == 1 && missing.err.contains("hint: run `logbus metrics list`"), "{}", missing.err);
     assert_eq!(run(&broker, "metrics list --admin http://127.0.0.1:1").code, 3);
 }
 
 #[test]
-fn a_port_that_speaks_http_is_called_what_it_is() {
+fn an_http_port_is_identified_as_http() {
     let broker = Broker::start();
     let address = broker.admin().trim_start_matches("http://").to_owned();
     let told = ran(logbus(["topics", "list", "-b", &address]).output().unwrap());
     assert_eq!(told.code, 3, "{told:?}");
-    assert!(told.err.contains("it answers with HTTP"), "{told:?}");
+    assert!(told.err.contains("the server responded with HTTP"), "{told:?}");
 }

@@ -53,7 +53,7 @@ fn a_dry_run_shows_old_values_and_records_at_risk() {
 }
 
 #[test]
-fn a_script_is_warned_and_not_asked() {
+fn a_script_gets_a_warning_but_no_prompt() {
     let broker = broker();
     let changed = done(&broker, "configs set --topic orders retention.ms=1000");
     assert!(changed.err.starts_with("warning: this change deletes records"), "{}", changed.err);
@@ -66,7 +66,7 @@ fn a_script_is_warned_and_not_asked() {
 }
 
 #[test]
-fn a_terminal_is_asked_before_records_are_deleted() {
+fn a_terminal_gets_a_prompt_before_records_are_deleted() {
     let broker = broker();
     let (dir, address) = (tempfile::tempdir().unwrap(), broker.bootstrap());
     let manifest = dir.path().join("cluster.yaml");
@@ -86,7 +86,7 @@ fn a_terminal_is_asked_before_records_are_deleted() {
 }
 
 #[test]
-fn min_isr_above_the_replication_factor_draws_a_warning() {
+fn min_isr_above_the_replication_factor_causes_a_warning() {
     let broker = broker();
     let warns = |ran: Ran| ran.err.contains("min.insync.replicas=5, replication factor 1");
     assert!(warns(done(&broker, "configs set --topic orders min.insync.replicas=5")));

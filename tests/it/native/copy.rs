@@ -1,4 +1,4 @@
-//! `logbus copy` and `logbus redrive`: what arrives, what a kill leaves, what is sent back.
+//! `logbus copy` and `logbus redrive`: copied data, resuming after a kill, and dead-letter routing.
 
 use std::process::Stdio;
 use std::time::Duration;
@@ -25,7 +25,7 @@ fn fill(broker: &Broker, topic: &str, records: usize, more: &[&str]) {
     assert_eq!(sent.code, 0, "{}", sent.err);
 }
 
-/// Everything of a topic but offsets, in the order of each partition.
+/// Returns a topic's records without offsets, ordered by partition and offset.
 fn content(broker: &Broker, topic: &str) -> Vec<String> {
     let text = done(broker, &format!("consume {topic} --from-beginning --until end -f json -q")).out;
     let mut rows: Vec<(i64, i64, String)> = Vec::new();
@@ -67,7 +67,7 @@ fn a_copy_keeps_partition_time_key_value_and_headers() {
 }
 
 #[test]
-fn only_what_is_asked_for_is_copied_and_not_faster_than_allowed() {
+fn a_copy_applies_filters_and_the_rate_limit() {
     let broker = Broker::start();
     for topic in ["from", "keyed", "headed", "few", "slow"] {
         done(&broker, &format!("topics create {topic} -p 2"));
@@ -88,9 +88,9 @@ fn only_what_is_asked_for_is_copied_and_not_faster_than_allowed() {
     assert_eq!(content(&broker, "slow").len(), 50);
 }
 
-/// Killed in the middle, and run again: by file and by group.
+/// Covers progress that is saved in a file and in a group.
 #[test]
-fn a_copy_that_is_killed_goes_on_and_loses_and_doubles_nothing() {
+fn a_killed_copy_resumes_without_loss_or_duplicates() {
     let broker = Broker::start();
     let dir = tempfile::tempdir().unwrap();
     done(&broker, "topics create from -p 3");
@@ -103,24 +103,24 @@ fn a_copy_that_is_killed_goes_on_and_loses_and_doubles_nothing() {
         let paced = format!("{words} --rate 2500 -b {}", broker.bootstrap());
         let mut child = logbus(paced.split(' ')).stdout(Stdio::null()).stderr(Stdio::null()).spawn().unwrap();
         let copied = || content(&broker, to).len();
-        assert!(wait_until(|| copied() > 500), "the copy does not begin");
+        assert!(wait_until(|| copied() > 500), "the copy did not start");
         child.kill().unwrap();
         child.wait().unwrap();
         let before = copied();
-        assert!(before < expected.len(), "it was killed too late to tell anything");
+        assert!(before < expected.len(), "the copy finished before it was killed");
         let rest = counts(&done(&broker, &words));
         assert_eq!(rest["resumed"], true);
         assert_eq!(content(&broker, to), expected, "{to}: {rest}, {before} before");
         let again = counts(&done(&broker, &words));
         assert_eq!((&again["copied"], &again["already_there"]), (&0.into(), &0.into()));
     }
-    // What others write to the destination from now on must not pass for copies.
+    // Records that other producers write to the destination later must not be mistaken for copies.
     let kept: Value = serde_json::from_str(&std::fs::read_to_string(dir.path().join("copy.json")).unwrap()).unwrap();
     assert_eq!((&kept["ends"], &kept["under_way"]), (&serde_json::json!([]), &Value::Null));
 }
 
 #[test]
-fn dead_letters_go_back_to_where_they_came_from_and_only_once() {
+fn dead_letters_return_to_their_origin_topic_once() {
     let broker = Broker::with(&["auto.create.topics.enable=false"]);
     for topic in ["orders", "bills", "dead"] {
         done(&broker, &format!("topics create {topic} -p 2"));
@@ -131,23 +131,23 @@ fn dead_letters_go_back_to_where_they_came_from_and_only_once() {
     let dry = counts(&run(&broker, "redrive dead --dry-run -o json"));
     assert_eq!((&dry["copied"], &dry["unrouted"]), (&15.into(), &3.into()));
     let first = run(&broker, "redrive dead -o json");
-    assert_eq!(first.code, 4, "three have no home: {}", first.err);
-    assert!(first.err.starts_with("error: 3 records have no header that says where they came from\nhint: "));
+    assert_eq!(first.code, 4, "three records have no origin header: {}", first.err);
+    assert!(first.err.starts_with("error: found 3 records without an origin header\nhint: "));
     assert_eq!((content(&broker, "orders").len(), content(&broker, "bills").len()), (10, 5));
     let second = run(&broker, "redrive dead -o json");
     assert_eq!((second.code, &counts(&second)["copied"], &counts(&second)["unrouted"]), (4, &0.into(), &3.into()));
     fill(&broker, "dead", 4, &["-H", "kafka_dlt-original-topic=bills"]);
     assert_eq!(counts(&run(&broker, "redrive dead -o json"))["copied"], 4);
     assert!(first.err.contains("`logbus redrive dead TOPIC` sends them"), "{}", first.err);
-    assert_eq!(counts(&done(&broker, "redrive dead orders -o json"))["copied"], 3, "the three, and no other");
+    assert_eq!(counts(&done(&broker, "redrive dead orders -o json"))["copied"], 3, "only the three unrouted records");
     assert_eq!((content(&broker, "orders").len(), content(&broker, "bills").len()), (13, 9));
     assert_eq!(counts(&done(&broker, "redrive dead -o json"))["read"], 0, "nothing is left");
     assert_eq!(counts(&done(&broker, "redrive dead orders --group once-more -o json"))["copied"], 22);
 }
 
-/// A dead letter is often its original, byte for byte, and the original stands where the letter goes back to.
+/// A dead letter is often byte-identical to its original, which is still in the destination topic.
 #[test]
-fn a_dead_letter_that_equals_its_original_is_sent_and_one_that_expired_is_not_waited_for() {
+fn redrive_sends_a_dead_letter_equal_to_its_original_and_skips_expired_ones() {
     let broker = Broker::start();
     done(&broker, "topics create orders");
     done(&broker, "topics create dead");
@@ -167,7 +167,7 @@ fn a_dead_letter_that_equals_its_original_is_sent_and_one_that_expired_is_not_wa
 }
 
 #[test]
-fn what_a_filter_leaves_among_dead_letters_stays_for_a_later_run() {
+fn dead_letters_skipped_by_a_filter_remain_for_a_later_run() {
     let broker = Broker::start();
     let dir = tempfile::tempdir().unwrap();
     done(&broker, "topics create dead -p 3");
@@ -188,6 +188,6 @@ fn what_a_filter_leaves_among_dead_letters_stays_for_a_later_run() {
         assert_eq!(copied(" --header error=timeout"), 0);
         assert_eq!(copied(" --since -1s --before -1h"), 0, "a time is a filter too");
         assert_eq!((copied(" -p 1,2") > 0, copied("") > 0, copied("")), (true, true, 0));
-        assert_eq!(content(&broker, to).len(), expected, "{to}: each of them once");
+        assert_eq!(content(&broker, to).len(), expected, "{to}: each record exactly once");
     }
 }

@@ -1,4 +1,4 @@
-//! `logbus doctor` finds what is wrong: a test a planted misconfiguration. Those of SASL stand in `security.rs`, beside
+//! `logbus doctor`, with one deliberate misconfiguration per test. The SASL cases are in `security.rs`, which starts
 //! the Apache Kafka that they need.
 
 use std::io::Write as _;
@@ -14,7 +14,7 @@ fn doctor(address: &str, properties: &str, more: &[&str]) -> Ran {
     ran(command.arg(file.path()).args(more).output().unwrap())
 }
 
-/// The name of the step that failed, and what was said about it.
+/// Returns the exit code, the name of the failed step, and stderr.
 fn diagnosis(ran: &Ran) -> (i32, String, String) {
     let failed = ran.out.lines().find_map(|line| line.strip_prefix("FAIL  ")).unwrap_or_default();
     let lines: Vec<&str> = ran.err.lines().collect();
@@ -40,7 +40,7 @@ fn ssl(trust: &str) -> String {
     format!("security.protocol=SSL\nssl.truststore.location={}\nssl.truststore.password=changeit\n", fixture(trust))
 }
 
-/// A broker behind TLS with a certificate, told to advertise that listener.
+/// Starts a broker behind a TLS proxy with the given certificate. The broker advertises the proxy's address.
 fn secured(pem: &str) -> (Broker, TlsFront, String) {
     let port = free_port();
     let broker = Broker::with(&[&format!("advertised.listeners=PLAINTEXT://localhost:{port}")]);
@@ -49,13 +49,13 @@ fn secured(pem: &str) -> (Broker, TlsFront, String) {
 }
 
 #[test]
-fn a_cluster_in_good_health_passes_every_step() {
+fn a_healthy_cluster_passes_every_step() {
     let (broker, _front, address) = secured("broker.pem");
     let created =
         ran(logbus(["topics", "create", "clicks", "-b", &address, "--command-config", "/dev/null"]).output().unwrap());
-    // The plain listener of the broker itself is still there; through the front only TLS is.
+    // The broker's own listener is plaintext, but the proxy accepts only TLS.
     assert_eq!(created.code, 1, "{}", created.err);
-    assert!(created.err.contains("the listener speaks TLS"), "{}", created.err);
+    assert!(created.err.contains("the listener requires TLS"), "{}", created.err);
     let report = doctor(&address, &ssl("trust.p12"), &[]);
     assert_eq!((report.code, report.err.as_str()), (0, ""), "{}", report.out);
     let steps: Vec<&str> = report.out.lines().filter_map(|line| line.get(6..)?.split_whitespace().next()).collect();
@@ -78,7 +78,7 @@ fn a_topic_is_read_and_on_request_written() {
     assert_eq!(report.code, 0, "{}{}", report.out, report.err);
     assert!(report.out.contains("wrote one record to partition 0"), "{}", report.out);
     let report = doctor(&at, "", &["--topic", "clicks"]);
-    assert!(report.out.contains("1 partitions, read "), "{}", report.out);
+    assert!(report.out.contains("1 partition, read "), "{}", report.out);
     finds(&doctor(&at, "", &["--topic", "nothing"]), 5, "fetch", &["nothing: there is no such topic"]);
 }
 
@@ -88,25 +88,25 @@ fn an_unknown_host() {
         &doctor("no-such-host.invalid:9092", "", &[]),
         3,
         "dns",
-        &["no-such-host.invalid:9092", "is the name right?"],
+        &["no-such-host.invalid:9092", "check the host name"],
     );
 }
 
 #[test]
 fn a_closed_port() {
     let address = format!("127.0.0.1:{}", free_port());
-    finds(&doctor(&address, "", &[]), 3, "tcp", &["connection refused", "is it the right port?"]);
+    finds(&doctor(&address, "", &[]), 3, "tcp", &["connection refused", "that the port is correct"]);
 }
 
 #[test]
-fn a_port_of_something_else() {
+fn a_port_that_is_not_kafka() {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     let address = listener.local_addr().unwrap().to_string();
     std::thread::spawn(move || {
         for socket in listener.incoming().flatten().take(4) {
             let mut socket = socket;
             let _ = socket.write_all(b"HTTP/1.1 400 Bad Request\r\n\r\n");
-            // The request is read away, so that the answer is not lost with a reset.
+            // Read the request, so that a connection reset does not discard the response.
             let _ = std::io::Read::read(&mut socket, &mut [0; 512]);
         }
     });
@@ -116,20 +116,20 @@ fn a_port_of_something_else() {
 #[test]
 fn a_tls_listener_and_a_plain_client() {
     let (_broker, _front, address) = secured("broker.pem");
-    finds(&doctor(&address, "", &[]), 5, "tls", &["the listener speaks TLS", "security.protocol=SSL"]);
+    finds(&doctor(&address, "", &[]), 5, "tls", &["the listener requires TLS", "security.protocol=SSL"]);
 }
 
 #[test]
 fn a_plain_listener_and_a_tls_client() {
     let broker = Broker::start();
     let address = broker.bootstrap();
-    finds(&doctor(&address, &ssl("trust.p12"), &[]), 5, "tls", &["the listener does not speak TLS", "PLAINTEXT"]);
+    finds(&doctor(&address, &ssl("trust.p12"), &[]), 5, "tls", &["the listener does not use TLS", "PLAINTEXT"]);
 }
 
 #[test]
-fn an_authority_that_is_not_trusted() {
+fn an_untrusted_ca() {
     let (_broker, _front, address) = secured("broker.pem");
-    // The client's own certificate is trusted, and did not sign the broker's.
+    // Trust only the client's own certificate, which did not sign the broker's.
     let file = "security.protocol=SSL\nssl.truststore.type=PEM\nssl.truststore.location=";
     let text = std::fs::read_to_string(fixture("client.pem")).unwrap();
     let own = text.split_inclusive("-----END CERTIFICATE-----").next().unwrap();
@@ -140,7 +140,7 @@ fn an_authority_that_is_not_trusted() {
         &ran,
         5,
         "tls",
-        &["CN=broker, O=Test (signed by CN=TestCA) is not signed by anybody", "ssl.truststore.location"],
+        &["CN=broker, O=Test (signed by CN=TestCA) is not signed by a trusted CA", "ssl.truststore.location"],
     );
 }
 
@@ -157,13 +157,13 @@ fn a_certificate_for_another_host() {
 fn a_certificate_that_has_expired() {
     let (_broker, _front, address) = secured("expired.pem");
     let ran = doctor(&address, &ssl("trust.p12"), &[]);
-    finds(&ran, 5, "tls", &["CN=expired, O=Test expired at 2020-01-", "a new certificate"]);
+    finds(&ran, 5, "tls", &["CN=expired, O=Test expired at 2020-01-", "renew the broker's certificate"]);
 }
 
 #[test]
-fn an_advertised_listener_that_nobody_listens_on() {
+fn an_unreachable_advertised_listener() {
     let nobody = free_port();
     let broker = Broker::with(&[&format!("advertised.listeners=PLAINTEXT://127.0.0.1:{nobody}")]);
     let ran = doctor(&broker.bootstrap(), "", &[]);
-    finds(&ran, 5, "advertised", &[&format!("broker 1 at 127.0.0.1:{nobody} is not reached"), "advertised.listeners"]);
+    finds(&ran, 5, "advertised", &[&format!("broker 1 at 127.0.0.1:{nobody} is unreachable"), "advertised.listeners"]);
 }

@@ -1,5 +1,5 @@
-//! Every native command when something is wrong: one line that says what, one that says what helps, and the exit code
-//! of `docs/exit-codes.md`. The table has a row a command; a command without one fails the first test.
+//! Failures of every native command: one error line, one hint line, and the exit code from `docs/exit-codes.md`. The
+//! table has one row per command, and the first test fails if a row is missing.
 
 mod table;
 
@@ -11,11 +11,11 @@ use self::table::Row;
 pub(super) use self::table::TABLE;
 use crate::support::harness::{Broker, Ran, free_port, logbus, ran};
 
-/// Wrong values of options, whatever the command; all of them usage errors.
+/// Invalid command lines and the start of their errors. All are usage errors.
 const WRONG: &[(&str, &str)] = &[
-    ("topics list -o pretty", "invalid value 'pretty' for '--output <FORM>'"),
+    ("topics list -o pretty", "invalid value 'pretty' for '--output <FORMAT>'"),
     ("topics list --timeout soon", "invalid value 'soon' for '--timeout <TIME>': "),
-    ("topics list -b nowhere", "bootstrap server `nowhere` is not HOST:PORT"),
+    ("topics list -b nowhere", "invalid bootstrap server `nowhere`: expected HOST:PORT"),
     ("topics create", "the following required arguments were not provided: <TOPIC>"),
     ("topics frobnicate", "unrecognized subcommand 'frobnicate'"),
     ("frobnicate", "unrecognized subcommand 'frobnicate'"),
@@ -26,18 +26,18 @@ const WRONG: &[(&str, &str)] = &[
     ("topics list --sort size:up", "invalid value 'size:up' for '--sort <COLUMN[:desc]>': "),
     ("report capacity --rate 5", "the following required arguments were not provided: "),
     ("copy a b --key-regex (", "invalid value '(' for '--key-regex <REGEX>': "),
-    ("wait --until frob", "there is no condition `frob`"),
-    ("wait --until lag-below g", "`lag-below` lacks a number: "),
-    ("wait --until topic-ready", "topic-ready of what? "),
+    ("wait --until frob", "unknown condition `frob`"),
+    ("wait --until lag-below g", "condition `lag-below` requires a number: "),
+    ("wait --until topic-ready", "condition topic-ready requires a topic name"),
     ("produce clicks --acks 7", "Invalid value 7 for configuration acks: String must be one of: all, -1, 0, 1"),
     ("produce clicks --batch-size huge", "invalid value 'huge' for '--batch-size <SIZE>': "),
-    ("consume clicks -X auto.offset.reset=x", "auto.offset.reset=x is none of "),
-    ("groups reset-offsets g --to-earliest", "say which topics: "),
+    ("consume clicks -X auto.offset.reset=x", "invalid auto.offset.reset=x: expected "),
+    ("groups reset-offsets g --to-earliest", "no topics given: "),
     ("groups reset-offsets g --topic t", "the following required arguments were not provided: "),
     ("groups reset-offsets g --topic t --to-datetime soon", "`soon` is not a time such as "),
-    ("partitions elect t:x", "`t:x` is not TOPIC or TOPIC:PARTITION"),
-    ("features upgrade group.version", "`group.version` is not FEATURE=LEVEL"),
-    ("features upgrade --release 9", "`9` is not a release "),
+    ("partitions elect t:x", "expected TOPIC or TOPIC:PARTITION, got `t:x`"),
+    ("features upgrade group.version", "expected FEATURE=LEVEL, such as group.version=1, got `group.version`"),
+    ("features upgrade --release 9", "unknown release `9`: "),
     ("configs set --topic t retention.ms", "invalid value 'retention.ms' for '<NAME=VALUE>...': "),
     ("quotas set --user u producer_byte_rate=fast", "invalid value 'producer_byte_rate=fast' for '<NAME=VALUE>...': "),
     ("quotas describe", "the following required arguments were not provided: "),
@@ -46,13 +46,13 @@ const WRONG: &[(&str, &str)] = &[
     ("topics trim t", "the following required arguments were not provided: "),
     ("topics trim t --time soon", "invalid value 'soon' for '--time <TIME>': "),
     ("bench latency t --rate 0", "invalid value '0' for '--rate <N>': "),
-    ("broker --override x", "--override x: write KEY=VALUE"),
-    ("cluster start --nodes 0 --dir /tmp", "0 nodes: write a number from 1 to 100"),
-    ("cluster start --override x", "--override x: write KEY=VALUE"),
+    ("broker --override x", "invalid --override x: expected KEY=VALUE"),
+    ("cluster start --nodes 0 --dir /tmp", "invalid number of nodes 0: must be between 1 and 100"),
+    ("cluster start --override x", "invalid --override x: expected KEY=VALUE"),
     ("storage format --cluster-id x --data-dir /dev/null/data", ""),
     ("completions tcsh", "invalid value 'tcsh' for '<SHELL>'"),
-    ("man frobnicate", "there is no command `frobnicate`"),
-    ("top", "top needs a terminal, and this is not one"),
+    ("man frobnicate", "unknown command `frobnicate`"),
+    ("top", "top requires a terminal"),
 ];
 
 fn run(words: &str) -> Ran {
@@ -60,24 +60,25 @@ fn run(words: &str) -> Ran {
     ran(logbus(words).stdin(Stdio::null()).output().unwrap())
 }
 
-/// Runs many command lines at once and judges each: code, nothing but the two lines on stderr, and how the first begins.
+/// Runs command lines concurrently. Checks each one's exit code, that stderr has only an error and a hint, and the
+/// start of the error.
 fn judge(lines: Vec<(String, i32, String)>) {
     let mut wrong = Vec::new();
-    // A few at a time: commands give up on a broker that is silent for long, as one is that all of them ask at once.
+    // Run in small batches: a broker that gets all requests at once responds slowly, and the commands time out.
     for some in lines.chunks(12) {
         let all = std::thread::scope(|scope| {
             let running: Vec<_> = some.iter().map(|(words, ..)| scope.spawn(|| run(words))).collect();
             running.into_iter().map(|running| running.join().unwrap()).collect::<Vec<_>>()
         });
         for ((words, code, beginning), ran) in some.iter().zip(all) {
-            // A broker's log goes to stderr too, a line an event that begins with the time.
+            // A broker also logs to stderr. Its lines start with a timestamp.
             let said: Vec<&str> = ran.err.lines().filter(|line| !line.starts_with("20")).collect();
             let is_told = matches!(*said, [error, hint]
                 if error.strip_prefix("error: ").is_some_and(|error| error.starts_with(beginning.as_str()))
                     && hint.strip_prefix("hint: ").is_some_and(|hint| !hint.is_empty()));
             if ran.code != *code || !is_told {
                 wrong.push(format!(
-                    "logbus {words}\n  exit code {}, awaited {code} and `error: {beginning}…`\n{}",
+                    "logbus {words}\n  exit code {}, expected {code} and `error: {beginning}…`\n{}",
                     ran.code, ran.err
                 ));
             }
@@ -104,7 +105,7 @@ fn every_command_has_a_row() {
     assert_eq!(rows, commands);
 }
 
-/// Commands that name a cluster and change nothing in it but by the records and offsets that they are for.
+/// Commands that connect to a cluster but change nothing, apart from the records and offsets that are their purpose.
 const NO_CHANGE: [&str; 18] = [
     "bench connections",
     "bench consume",
@@ -127,7 +128,7 @@ const NO_CHANGE: [&str; 18] = [
 ];
 
 #[test]
-fn whatever_changes_a_cluster_can_be_tried() {
+fn every_command_that_changes_a_cluster_has_dry_run() {
     fn look(command: &clap::Command, path: &str, without: &mut Vec<String>) {
         let has = |id: &str| command.get_arguments().any(|arg| arg.get_id() == id);
         if has("bootstrap") && !has("dry_run") && !has("watch") && !NO_CHANGE.contains(&path) {
@@ -141,7 +142,7 @@ fn whatever_changes_a_cluster_can_be_tried() {
 }
 
 #[test]
-fn what_is_done_only_when_told_so_twice_can_also_be_tried() {
+fn every_command_that_needs_confirmation_has_dry_run() {
     fn look(command: &clap::Command, path: &str, without: &mut Vec<String>) {
         let has = |id: &str| command.get_arguments().any(|arg| arg.get_id() == id);
         if (has("yes") || has("execute")) && !has("dry_run") {
@@ -155,7 +156,7 @@ fn what_is_done_only_when_told_so_twice_can_also_be_tried() {
 }
 
 #[test]
-fn a_wrong_option_is_exit_code_2() {
+fn an_invalid_option_is_exit_code_2() {
     let rows = TABLE.iter().map(|row| {
         let words = format!("{} {} --frobnicate", row.command, row.args);
         (words, 2, "unexpected argument '--frobnicate' found".to_owned())
@@ -165,20 +166,20 @@ fn a_wrong_option_is_exit_code_2() {
 }
 
 #[test]
-fn a_broker_that_is_not_there_or_does_not_answer_is_exit_code_3() {
+fn an_unreachable_or_unresponsive_broker_is_exit_code_3() {
     let nobody = format!("127.0.0.1:{}", free_port());
-    // Connections are taken by the system, and nobody reads what comes over them.
+    // The kernel accepts connections to this listener, but nothing reads from them.
     let silent = TcpListener::bind("127.0.0.1:0").unwrap();
     let silent = silent.local_addr().unwrap().to_string();
     let talking = || TABLE.iter().filter(|row| row.cluster);
     let words = |row: &Row, address: &str| format!("{} {} -b {address} --timeout 1s", row.command, row.args);
     let absent = talking().map(|row| (words(row, &nobody), 3, format!("cannot reach {nobody} (connection refused)")));
-    let mute = talking().map(|row| (words(row, &silent), 3, "no answer to ".to_owned()));
+    let mute = talking().map(|row| (words(row, &silent), 3, "no response to ".to_owned()));
     judge(absent.chain(mute).collect());
 }
 
 #[test]
-fn what_is_refused_is_exit_code_1() {
+fn a_rejected_operation_is_exit_code_1() {
     let broker = Broker::with(&["auto.create.topics.enable=false"]);
     assert_eq!(run(&format!("topics create clicks -p 6 -b {}", broker.bootstrap())).code, 0);
     let directory = tempfile::tempdir().unwrap();
@@ -194,7 +195,7 @@ fn what_is_refused_is_exit_code_1() {
             lines.push((format!("{} {args} {more}", row.command), 1, beginning));
         }
     }
-    // A listener that is taken already.
+    // A listener address that is already in use.
     let taken = |option: &str, address: &str| {
         let data = directory.path().join(option);
         let other = if option == "listener" { "--admin-listener none" } else { "--listener 127.0.0.1:0" };
@@ -207,27 +208,31 @@ fn what_is_refused_is_exit_code_1() {
 }
 
 #[test]
-fn what_is_done_in_part_is_exit_code_4_and_a_condition_that_fails_5() {
+fn partial_success_is_exit_code_4_and_a_failed_condition_is_5() {
     let broker = Broker::with(&["auto.create.topics.enable=false"]);
     let at = format!("-b {}", broker.bootstrap());
     assert_eq!(run(&format!("topics create one two {at}")).code, 0);
     let partly = run(&format!("topics describe one nothing {at}"));
     assert_eq!((partly.code, partly.err.lines().count()), (4, 2), "{}", partly.err);
     let partly = run(&format!("topics delete one nothing --yes {at}"));
-    assert_eq!((partly.code, partly.out.as_str()), (4, "deleted one\n"), "{}", partly.err);
+    assert_eq!((partly.code, partly.out.as_str()), (4, "deleted topic one\n"), "{}", partly.err);
     assert_eq!(crate::support::harness::feed(logbus(["produce", "two"]).args(at.split(' ')), "a\nb\n").code, 0);
     let moved = format!("groups reset-offsets readers --topic two --to-earliest --execute {at}");
     assert_eq!(run(&moved).code, 0);
     judge(vec![
-        (format!("topics skew two --max 0.5 {at}"), 5, "a partition of two has 1.0 times its share".to_owned()),
-        (format!("lag readers --sample 0 --max 1 {at}"), 5, "1 of 1 are above the limit".to_owned()),
-        (format!("health --sample 0 --disk 0 --lag 1 {at}"), 5, "the cluster is not well: ".to_owned()),
-        (format!("wait --until topic-ready nothing --timeout 5s {at}"), 5, "not topic-ready after ".to_owned()),
+        (format!("topics skew two --max 0.5 {at}"), 5, "a partition of two has 1.0 times the mean".to_owned()),
+        (format!("lag readers --sample 0 --max 1 {at}"), 5, "lag is above the limit in 1 of 1 row".to_owned()),
+        (format!("health --sample 0 --disk 0 --lag 1 {at}"), 5, "the cluster is unhealthy: ".to_owned()),
+        (
+            format!("wait --until topic-ready nothing --timeout 5s {at}"),
+            5,
+            "timed out waiting for topic-ready after ".to_owned(),
+        ),
     ]);
 }
 
 #[test]
-fn the_exit_code_is_the_same_when_nobody_reads_the_error() {
+fn the_exit_code_is_the_same_when_stderr_is_closed() {
     for words in ["topics list --no-such-option", "topics list -b 127.0.0.1:1 --timeout 2s"] {
         let expected = run(words).code;
         let mut command = logbus(words.split(' '));

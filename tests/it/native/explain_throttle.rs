@@ -1,4 +1,4 @@
-//! `logbus explain throttle`: the same on an Apache Kafka and on a logbus that serves quotas.
+//! `logbus explain throttle`, which must behave the same against Apache Kafka and logbus.
 
 use std::io::Write as _;
 
@@ -17,7 +17,7 @@ fn done(bootstrap: &str, words: &str) -> Ran {
     ran
 }
 
-/// The quotas of a client, as the document has them.
+/// Returns a client's quotas from the JSON output.
 fn quotas(bootstrap: &str, words: &str) -> Vec<Value> {
     let told: Value = serde_json::from_str(&done(bootstrap, &format!("explain throttle {words} -o json")).out).unwrap();
     told["data"]["quotas"].as_array().unwrap().clone()
@@ -25,7 +25,7 @@ fn quotas(bootstrap: &str, words: &str) -> Vec<Value> {
 
 fn the_quota_that_counts_is_named_and_whether_it_slows_the_client_down(bootstrap: &str) {
     let free = done(bootstrap, "explain throttle reports");
-    assert!(free.err.starts_with("no quota limits client reports of user ANONYMOUS\n"), "{}", free.err);
+    assert!(free.err.starts_with("no quota applies to client reports of user ANONYMOUS\n"), "{}", free.err);
     assert!(free.err.contains("max.connection.creation.rate"), "{}", free.err);
 
     done(bootstrap, "topics create clicks");
@@ -33,7 +33,7 @@ fn the_quota_that_counts_is_named_and_whether_it_slows_the_client_down(bootstrap
     done(bootstrap, "quotas set --default-user producer_byte_rate=20MB");
     done(bootstrap, "quotas set --user alice producer_byte_rate=1MB");
     done(bootstrap, "quotas set --default-user --client-id reports producer_byte_rate=1000");
-    // Brokers hear of it a moment later.
+    // Brokers apply the change after a short delay.
     let counts = |words: &str, value: f64| {
         let first = || quotas(bootstrap, words)[0]["limits"][0]["value"].as_f64();
         assert!(wait_until(|| first() == Some(value)), "{words}: {:?}", quotas(bootstrap, words));
@@ -47,9 +47,12 @@ fn the_quota_that_counts_is_named_and_whether_it_slows_the_client_down(bootstrap
     assert_eq!(behind, [1_000.0, 20_000_000.0, 50_000_000.0]);
     assert_eq!(found[1]["limits"][0]["shared_by"], "client");
     assert_eq!(found[0]["throttled_ms"]["1"], 0, "{found:?}");
-    assert!(quotas(bootstrap, "reports --user alice")[0]["throttled_ms"].is_null(), "only alice is told");
+    assert!(
+        quotas(bootstrap, "reports --user alice")[0]["throttled_ms"].is_null(),
+        "only alice can see her throttle time"
+    );
 
-    // What is more than a quota allows is made up for by silence.
+    // Traffic above the quota is throttled.
     let named = tempfile::NamedTempFile::new().unwrap();
     std::fs::write(named.path(), "client.id=reports\n").unwrap();
     let mut command = logbus(["produce", "clicks", "-z", "none", "-b", bootstrap, "--command-config"]);
@@ -58,24 +61,24 @@ fn the_quota_that_counts_is_named_and_whether_it_slows_the_client_down(bootstrap
     assert!(waits() > 0, "{:?}", quotas(bootstrap, "reports"));
     let told = done(bootstrap, "explain throttle reports");
     let row = told.out.lines().find(|line| line.starts_with("producer_byte_rate")).unwrap();
-    assert!(row.contains("user (default), client reports") && row.contains(" at broker 1"), "{}", told.out);
+    assert!(row.contains("user (default), client reports") && row.contains(" by broker 1"), "{}", told.out);
     let next = "next: logbus quotas set --default-user --client-id reports producer_byte_rate=LIMIT";
     assert!(told.err.lines().any(|line| line == next), "{}", told.err);
 }
 
 #[test]
-fn the_quota_that_slows_a_client_down_is_named_on_an_apache_kafka() {
-    let test = "the_quota_that_slows_a_client_down_is_named_on_an_apache_kafka";
+fn names_the_throttling_quota_on_apache_kafka() {
+    let test = "names_the_throttling_quota_on_apache_kafka";
     let Some(kafka) = ApacheKafka::start(test) else { return };
     the_quota_that_counts_is_named_and_whether_it_slows_the_client_down(&kafka.bootstrap());
 }
 
 #[test]
-fn the_quota_that_slows_a_client_down_is_named_on_logbus() {
+fn names_the_throttling_quota_on_logbus() {
     let broker = Broker::start();
     if run(&broker.bootstrap(), "quotas list").err.contains("does not support") {
-        let test = "the_quota_that_slows_a_client_down_is_named_on_logbus";
-        let _ = writeln!(std::io::stderr(), "SKIPPED {test}: this broker serves no quotas");
+        let test = "names_the_throttling_quota_on_logbus";
+        let _ = writeln!(std::io::stderr(), "SKIPPED {test}: this broker does not support quotas");
         return;
     }
     the_quota_that_counts_is_named_and_whether_it_slows_the_client_down(&broker.bootstrap());

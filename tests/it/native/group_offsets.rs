@@ -1,4 +1,4 @@
-//! Moving groups about: the way back from a reset, copies for another group, and partitions that cannot be read.
+//! Group offsets: undoing a reset, cloning to another group, and unreadable partitions.
 
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -22,7 +22,7 @@ fn done(broker: &Broker, words: &str) -> Ran {
     ran
 }
 
-/// What a group has committed, partition by partition.
+/// Returns a group's committed offsets as (topic, partition, offset).
 fn committed(broker: &Broker, group: &str) -> Vec<(String, String, String)> {
     let words = format!("groups describe {group} -o csv --columns topic,p,committed --no-headers");
     let text = done(broker, &words).out;
@@ -42,14 +42,14 @@ fn with_orders(partitions: i32) -> Broker {
     broker
 }
 
-/// The file that the command named as the way back.
+/// Returns the undo file that the command printed.
 fn way_back(ran: &Ran) -> PathBuf {
-    let line = ran.err.lines().find_map(|line| line.strip_prefix("the way back: logbus groups undo-reset "));
-    PathBuf::from(line.unwrap_or_else(|| panic!("no way back: {}", ran.err)).trim_end_matches(" --execute"))
+    let line = ran.err.lines().find_map(|line| line.strip_prefix("to undo: logbus groups undo-reset "));
+    PathBuf::from(line.unwrap_or_else(|| panic!("no undo file: {}", ran.err)).trim_end_matches(" --execute"))
 }
 
 #[test]
-fn a_reset_and_its_undo_leave_every_offset_where_it_was() {
+fn undo_reset_restores_every_offset() {
     let broker = with_orders(3);
     done(&broker, "groups reset-offsets g --topic orders:0 --to-offset 7 --execute");
     done(&broker, "groups reset-offsets g --topic orders:1 --to-latest --execute");
@@ -65,22 +65,31 @@ fn a_reset_and_its_undo_leave_every_offset_where_it_was() {
     let undone = done(&broker, &format!("groups undo-reset {} --execute", file.display()));
     assert_eq!(committed(&broker, "g"), before);
     let again = done(&broker, &format!("groups undo-reset {} --execute", file.display()));
-    assert_eq!(again.out.lines().last(), Some("group g stands there already."));
-    // The undo has a way back as well.
+    assert_eq!(again.out.lines().last(), Some("group g already has these offsets."));
+    // An undo writes an undo file too.
     done(&broker, &format!("groups undo-reset {} --execute", way_back(&undone).display()));
     assert_eq!(committed(&broker, "g").len(), 3);
 
     let unwritable = run(&broker, "groups reset-offsets g --topic orders --to-latest --execute --backup /nowhere/x");
-    assert!(unwritable.code == 1 && unwritable.err.starts_with("error: nothing was changed: "), "{}", unwritable.err);
+    assert!(
+        unwritable.code == 1
+            && unwritable.err.starts_with("error: cannot write undo file /nowhere/x, so nothing was changed: "),
+        "{}",
+        unwritable.err
+    );
     assert!(committed(&broker, "g").iter().all(|(.., offset)| offset == "0"));
 
     let other = Broker::start();
     let strange = run(&other, &format!("groups undo-reset {}", file.display()));
-    assert!(strange.code == 1 && strange.err.starts_with("error: these are offsets of cluster "), "{}", strange.err);
+    assert!(
+        strange.code == 1 && strange.err.starts_with("error: the offsets were saved from cluster "),
+        "{}",
+        strange.err
+    );
 }
 
 #[test]
-fn an_undo_by_name_passes_over_other_clusters_and_groups_whose_files_are_named_alike() {
+fn undo_by_name_skips_other_clusters_and_groups_with_similar_file_names() {
     let (broker, other) = (with_orders(1), with_orders(1));
     for (cluster, group, offset) in
         [(&broker, "eu:pay", 2), (&broker, "eu:pay", 5), (&other, "eu:pay", 7), (&broker, "eu_pay", 9)]
@@ -104,7 +113,8 @@ fn the_last_reset_of_a_group_is_undone_by_its_name() {
     let unknown = run(&broker, "groups undo-reset never-moved");
     assert!(
         unknown.err.starts_with(
-            "error: never-moved is no file, and no group of this cluster that was reset from here\nhint: "
+            "error: never-moved is neither a file nor a group in this cluster that was reset from this machine\n\
+             hint: "
         ),
         "{}",
         unknown.err
@@ -112,7 +122,7 @@ fn the_last_reset_of_a_group_is_undone_by_its_name() {
 }
 
 #[test]
-fn a_clone_stands_where_the_other_group_stands() {
+fn a_clone_has_the_offsets_of_its_source_group() {
     let broker = with_orders(3);
     done(&broker, "groups reset-offsets g --topic orders --to-offset 5 --execute");
     let plan = done(&broker, "groups clone g copy");
@@ -137,7 +147,7 @@ fn one_partition_that_cannot_be_read_does_not_hide_the_others() {
     let rows = document["data"][0]["offsets"].as_array().unwrap();
     let row = |topic: &str| rows.iter().find(|row| row["topic"] == topic);
     assert_eq!(row("orders").unwrap()["lag"], 300);
-    // The broker may drop the commits of a deleted topic; while it has them, they are a row with its reason.
+    // The broker may drop the offsets of a deleted topic. Until it does, they appear as a row with an error.
     if let Some(gone) = row("gone") {
         assert_eq!(gone["error"], "UNKNOWN_TOPIC_OR_PARTITION");
         assert!(run(&broker, "groups describe g").out.contains("deleted"));
@@ -147,7 +157,7 @@ fn one_partition_that_cannot_be_read_does_not_hide_the_others() {
 }
 
 #[test]
-fn what_one_group_does_not_tell_hides_no_other() {
+fn one_failing_group_does_not_hide_the_others() {
     let switch = Arc::new(AtomicBool::new(false));
     let refused = changed::<OffsetFetchRequest>(|answer| {
         for group in answer.groups.iter_mut().filter(|group| group.group_id == "refused") {
@@ -173,7 +183,7 @@ fn what_one_group_does_not_tell_hides_no_other() {
             |word: &str| ran.err.lines().filter(|line| line.starts_with("error: ") && line.contains(word)).count();
         assert_eq!((said("group missing"), said("group refused")), (1, 1), "{words}\n{}", ran.err);
     }
-    // Whoever asks for all is told of the one that refuses as well, and a group that is not there alone is a failure.
+    // A listing of all groups reports the unauthorized group too. Naming only a missing group is a failure.
     let all = run(&broker, "lag");
     assert!(all.code == 4 && all.out.contains("orders") && all.err.contains("group refused"), "{}{}", all.out, all.err);
     let document: Value = serde_json::from_str(&run(&broker, "groups describe refused -o json").out).unwrap();

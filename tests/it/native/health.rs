@@ -1,4 +1,4 @@
-//! `logbus health` and `logbus wait`: what is told of a cluster that is well, of one that is not, and when it is again.
+//! `logbus health` and `logbus wait` on a healthy, an unhealthy and a recovered cluster.
 
 use logbus::wire::messages::api_versions::ApiVersionsRequest;
 use serde_json::Value;
@@ -26,7 +26,7 @@ fn each_check_has_a_value_a_limit_and_a_level() {
     run(&broker, "topics create orders -p 2");
     let lines = "x\n".repeat(1_500);
     assert_eq!(feed(&mut logbus(["produce", "orders", "-b", &broker.bootstrap()]), &lines).code, 0);
-    // The disk of the machine that runs this may be nearly full.
+    // The test machine's disk may be nearly full.
     let well = run(&broker, "health --sample 200ms --disk 100 --p99 10s");
     assert_eq!((well.code, well.err.as_str()), (0, ""), "{}", well.out);
     let fine = well.out.lines().any(|line| line.starts_with("ok") && line.contains("under-replicated partitions"));
@@ -34,12 +34,12 @@ fn each_check_has_a_value_a_limit_and_a_level() {
 
     run(&broker, "groups reset-offsets billing --topic orders --to-earliest --execute");
     let warned = run(&broker, "health --sample 200ms --disk 100 --p99 10s -o json");
-    assert_eq!(warned.code, 0, "a warning is no failure: {}", warned.err);
+    assert_eq!(warned.code, 0, "a warning is not a failure: {}", warned.err);
     let all = checks(&warned.out);
     let lag = check(&all, "consumer lag");
     assert_eq!((&lag["level"], &lag["value"], &lag["limit"]), (&"warn".into(), &1500.0.into(), &100_000.0.into()));
     assert_eq!(lag["detail"], "billing on orders");
-    assert_eq!(all[0]["check"], "consumer lag", "the bad ones come first");
+    assert_eq!(all[0]["check"], "consumer lag", "problems are listed first");
     assert_eq!(check(&all, "ISR changes")["level"], "ok");
     assert_eq!(check(&all, "network")["level"], "unknown");
 
@@ -48,7 +48,7 @@ fn each_check_has_a_value_a_limit_and_a_level() {
     let failed = run(&broker, "health --sample 0 --disk 100 --p99 10s --lag 1000");
     assert_eq!(failed.code, 5);
     assert_eq!(failed.out.lines().next().map(|line| &line[..18]), Some("FAIL  consumer lag"));
-    let told = "error: the cluster is not well: consumer lag\nhint: `logbus lag billing` shows more\n";
+    let told = "error: the cluster is unhealthy: consumer lag\nhint: `logbus lag billing` shows more\n";
     assert_eq!(failed.err, told);
 
     run(&broker, "configs set --topic orders min.insync.replicas=2");
@@ -57,16 +57,19 @@ fn each_check_has_a_value_a_limit_and_a_level() {
     assert_eq!(
         (under.code, &check(&found, "partitions under min ISR")["value"]),
         (0, &0.0.into()),
-        "one is all there is"
+        "min ISR is capped at the replication factor"
     );
 }
 
 #[test]
-fn a_script_waits_until_it_is_so_or_is_told_why_not() {
+fn wait_returns_when_the_condition_holds_or_explains_the_timeout() {
     let broker = Broker::with(&["auto.create.topics.enable=false"]);
     let late = run(&broker, "wait --until topic-ready late --timeout 5s --interval 50ms");
     assert_eq!(late.code, 5);
-    assert!(late.err.starts_with("error: not topic-ready after ") && late.err.contains(": late is not there\nhint: "));
+    assert!(
+        late.err.starts_with("error: timed out waiting for topic-ready after ")
+            && late.err.contains(": late does not exist\nhint: ")
+    );
     let waiting = logbus(["wait", "--until", "topic-ready", "late", "--interval", "50ms", "-b", &broker.bootstrap()])
         .stdout(std::process::Stdio::piped())
         .spawn()
@@ -102,12 +105,12 @@ fn a_lost_broker_is_a_failure_until_it_is_back() {
         ran.code == 5 && value("under-replicated partitions") >= 3.0 && value("fenced brokers") == 1.0
     };
     assert!(crate::support::harness::wait_until(shrunk));
-    // One partition without leader is a row with its reason, and does not take the others with it.
+    // A leaderless partition appears as a row with an error, and does not hide the others.
     let described = cluster.try_tool("groups describe g -o csv --columns topic,committed,end,lag --no-headers");
     assert_eq!((described.code, described.err.lines().next()), (4, Some("error: group g: lone-0: no leader")));
     let rows: Vec<&str> = described.out.lines().collect();
     assert_eq!(rows, ["clicks,0,0,0", "clicks,0,0,0", "clicks,0,0,0", "lone,0,no leader,"]);
-    // Both dialects list what lacks a replica, and nothing else.
+    // The native command and kafka-topics both list exactly the under-replicated partitions.
     cluster.tool("topics create whole --assignment 1:2");
     let lacking = ["clicks 0", "clicks 1", "clicks 2", "lone 0"];
     let native =
@@ -123,7 +126,7 @@ fn a_lost_broker_is_a_failure_until_it_is_back() {
     listed.sort();
     assert_eq!(listed, lacking, "{}", kafkas.out);
     let waited = cluster.try_tool("wait --until in-sync clicks --timeout 5s --interval 100ms");
-    assert!(waited.code == 5 && waited.err.contains("clicks: 3 of 3 partitions are not in sync"), "{}", waited.err);
+    assert!(waited.code == 5 && waited.err.contains("clicks: 3 of 3 partitions out of sync"), "{}", waited.err);
     cluster.done("start");
     cluster.tool("wait --until in-sync clicks --timeout 60s");
     cluster.tool("wait --until brokers=3 --timeout 60s");
@@ -131,15 +134,15 @@ fn a_lost_broker_is_a_failure_until_it_is_back() {
 }
 
 #[test]
-fn a_cluster_that_does_not_describe_its_quorum_is_judged_by_the_rest() {
-    // Brokers before KRaft, and some that others run, do not know the question.
+fn restart_checks_work_without_describe_quorum() {
+    // Pre-KRaft brokers and some managed services do not support DescribeQuorum.
     let older = changed::<ApiVersionsRequest>(|answer| answer.api_keys.retain(|api| api.api_key != 55));
     let (_broker, bootstrap) = faulty(&[], vec![older]);
     let run = |words: &str| ran(logbus(words.split(' ')).env("LOGBUS_BOOTSTRAP_SERVER", &bootstrap).output().unwrap());
     let judged = run("brokers can-restart 1");
     assert_eq!(judged.code, 0, "{}{}", judged.out, judged.err);
     assert!(judged.out.starts_with("yes: broker 1 can be restarted "), "{}", judged.out);
-    assert!(judged.out.contains("\n  the metadata quorum is not judged: "), "{}", judged.out);
+    assert!(judged.out.contains("\n  the metadata quorum was not checked: "), "{}", judged.out);
     assert_eq!(run("wait --until recovered=1 --quiet --timeout 5s").code, 0);
     assert_eq!(run("wait --until recovered=9 --quiet --timeout 5s").code, 5);
 }

@@ -1,5 +1,5 @@
-//! The native commands while something is wrong with the cluster: they do what can be done, say what cannot, and do not
-//! wait for what will not come.
+//! The native commands on a degraded cluster. They do what they can, report what they cannot, and do not wait for
+//! responses that will never arrive.
 
 use std::time::{Duration, Instant};
 
@@ -7,11 +7,11 @@ use serde_json::Value;
 
 use crate::support::local_cluster::LocalCluster;
 
-/// Much longer than any command here may take: who is told to wait so long gets the answer when it is there.
+/// A `--timeout` far longer than any command here should take: a command must return as soon as it has its result.
 const PATIENCE: Duration = Duration::from_secs(300);
 
 #[test]
-fn a_quorum_without_leader_is_told_soon_with_the_voters_that_are_known() {
+fn a_leaderless_quorum_is_reported_quickly_with_the_known_voters() {
     let cluster = LocalCluster::start(3, &[]);
     let led: Value = serde_json::from_str(&cluster.tool("quorum describe -o json").out).unwrap();
     assert!(led["data"]["leader_id"].as_i64().unwrap() > 0);
@@ -24,17 +24,18 @@ fn a_quorum_without_leader_is_told_soon_with_the_voters_that_are_known() {
     let told = cluster.try_tool(&format!("quorum describe --timeout {}s", PATIENCE.as_secs()));
     assert!(begun.elapsed() < PATIENCE / 5, "{:?}", begun.elapsed());
     assert_eq!(told.code, 3, "{}{}", told.out, told.err);
-    assert!(told.err.starts_with("error: no controller is active in cluster "), "{}", told.err);
-    assert!(told.err.contains("\nhint: 2 of the controllers 1,2,3 must run "), "{}", told.err);
+    assert!(told.err.starts_with("error: cluster "), "{}", told.err);
+    assert!(told.err.contains(" has no active controller\n"), "{}", told.err);
+    assert!(told.err.contains("\nhint: at least 2 of controllers 1,2,3 must be running "), "{}", told.err);
     assert_eq!(told.out.lines().count(), 4, "{}", told.out);
 }
 
 #[test]
-fn a_group_is_moved_when_its_partitions_have_a_leader_again() {
+fn a_reset_waits_until_its_partitions_have_a_leader() {
     let cluster = LocalCluster::start(3, &["broker.session.timeout.ms=3000", "broker.heartbeat.interval.ms=500"]);
     cluster.tool("topics create any --partitions 1 --replication-factor 3");
     cluster.tool("groups reset-offsets readers --topic any --to-earliest --execute");
-    // The broker that coordinates the group goes, and has one of the partitions for itself.
+    // The group's coordinator is killed. It also holds the only replica of one partition.
     let described: Value = serde_json::from_str(&cluster.tool("groups describe readers -o json").out).unwrap();
     let down = described["data"][0]["coordinator"].as_i64().unwrap();
     let other = (1..=3).find(|id| *id != down).unwrap();
@@ -56,7 +57,7 @@ fn a_group_is_moved_when_its_partitions_have_a_leader_again() {
     std::thread::scope(|scope| {
         let waiting = scope.spawn(|| cluster.try_tool(&format!("{reset} --timeout {}s", PATIENCE.as_secs())));
         std::thread::sleep(Duration::from_secs(2));
-        assert!(!waiting.is_finished(), "nobody leads the partition yet");
+        assert!(!waiting.is_finished(), "the partition has no leader yet");
         cluster.done("start");
         let moved = waiting.join().unwrap();
         assert_eq!(moved.code, 0, "{}{}", moved.out, moved.err);
@@ -64,8 +65,8 @@ fn a_group_is_moved_when_its_partitions_have_a_leader_again() {
 }
 
 #[test]
-fn living_brokers_are_throttled_while_one_hangs() {
-    // The one that hangs counts as alive for the whole test.
+fn live_brokers_are_throttled_while_one_hangs() {
+    // The hanging broker stays unfenced for the whole test.
     let cluster = LocalCluster::start(3, &["broker.session.timeout.ms=300000"]);
     cluster.tool("topics create clicks --partitions 1 --replication-factor 3");
     let down = (1..=3).find(|id| *id != cluster.controller()).unwrap();
@@ -76,8 +77,9 @@ fn living_brokers_are_throttled_while_one_hangs() {
 
     let held = throttle("--rate 50MB");
     assert_eq!(held.code, 4, "{}{}", held.out, held.err);
-    assert!(held.out.ends_with(&format!(" is held to 50000000 B/s on brokers {living}\n")), "{}", held.out);
-    let expected = format!("error: broker {down} is not held to the rate: no answer to ");
+    assert!(held.out.starts_with("throttled replication of "), "{}", held.out);
+    assert!(held.out.ends_with(&format!(" to 50000000 B/s on brokers {living}\n")), "{}", held.out);
+    let expected = format!("error: broker {down} was not throttled: no response to ");
     assert!(held.err.starts_with(&expected), "{}", held.err);
     assert!(held.err.ends_with(&format!("brokers throttle --rate 50000000 --broker {down}\n")), "{}", held.err);
     let one = throttle("--rate 50MB --topic clicks");
@@ -87,7 +89,8 @@ fn living_brokers_are_throttled_while_one_hangs() {
     assert_eq!((shown.code, shown.out.matches("50,000,000").count()), (4, 2), "{}{}", shown.out, shown.err);
     let released = throttle("--clear");
     assert_eq!(released.code, 4, "{}", released.err);
-    assert!(released.out.ends_with(&format!(" topics and brokers {living}\n")), "{}", released.out);
-    // Of a single one that does not answer nothing is done.
+    assert!(released.out.starts_with("removed throttles from "), "{}", released.out);
+    assert!(released.out.ends_with(&format!(" and brokers {living}\n")), "{}", released.out);
+    // If the only named broker is unreachable, nothing is changed.
     assert_eq!(throttle(&format!("--rate 50MB --broker {down}")).code, 3);
 }

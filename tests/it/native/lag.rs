@@ -1,4 +1,5 @@
-//! Where a group stands, in every face that tells: what is gone, what was never committed, what is of another log.
+//! Consumer lag in every interface that reports it, with deleted records, missing commits, and offsets past the log
+//! end.
 
 use logbus::client::{ClientConfig, Cluster};
 use serde_json::Value;
@@ -21,7 +22,7 @@ fn lag(broker: &Broker) -> Value {
     document["data"][0].clone()
 }
 
-/// A topic with so many records in a partition.
+/// Produces `records` records to a partition of topic `t`.
 fn with_records(broker: &Broker, partition: i32, records: usize) {
     let bootstrap = broker.bootstrap();
     let words = ["produce", "t", "--partition", &partition.to_string(), "-b", &bootstrap].map(str::to_owned);
@@ -29,7 +30,7 @@ fn with_records(broker: &Broker, partition: i32, records: usize) {
     assert_eq!(sent.code, 0, "{}", sent.err);
 }
 
-/// Commits what no reset would: an offset that the log does not have.
+/// Commits an offset directly. Unlike a reset, this allows an offset outside the log.
 fn commit(broker: &Broker, offset: i64) {
     let runtime = tokio::runtime::Runtime::new().unwrap();
     let answers = runtime.block_on(async {
@@ -40,7 +41,7 @@ fn commit(broker: &Broker, offset: i64) {
 }
 
 #[test]
-fn records_that_were_trimmed_are_no_lag_and_are_told() {
+fn trimmed_records_are_reported_but_do_not_count_as_lag() {
     let broker = Broker::start();
     done(&broker, "topics create t -p 1");
     with_records(&broker, 0, 1_000);
@@ -50,9 +51,9 @@ fn records_that_were_trimmed_are_no_lag_and_are_told() {
 
     let told = lag(&broker);
     assert_eq!((&told["lag"], &told["deleted_unread"]), (&0.into(), &990.into()));
-    assert!(done(&broker, "lag g --sample 0 --max 0").contains("ok; 990 records were deleted unread"));
+    assert!(done(&broker, "lag g --sample 0 --max 0").contains("ok; 990 records deleted unread"));
     done(&broker, "wait --until lag-below=0 g --timeout 5s");
-    assert!(done(&broker, "groups describe g").ends_with("t-0: 990 records were deleted unread\n"));
+    assert!(done(&broker, "groups describe g").ends_with("t-0: 990 records deleted before being consumed\n"));
     let checks: Value = serde_json::from_str(&run(&broker, "health --sample 0 -o json").out).unwrap();
     let check = checks["data"].as_array().unwrap().iter().find(|check| check["check"] == "consumer lag").unwrap();
     assert_eq!(check["value"], 0.0);
@@ -71,17 +72,21 @@ fn a_group_past_the_end_is_never_ok() {
     done(&broker, "topics create t -p 1");
     with_records(&broker, 0, 1_000);
     commit(&broker, 5_000);
-    assert!(done(&broker, "lag g --sample 0").contains("committed 5,000 lies past the end 1,000"));
+    assert!(done(&broker, "lag g --sample 0").contains("committed offset 5,000 is past the log end offset 1,000"));
     assert_eq!(lag(&broker)["verdict"]["is"], "past-end");
-    assert_eq!(run(&broker, "lag g --sample 0 --max 100000").code, 5, "whatever the limit");
+    assert_eq!(run(&broker, "lag g --sample 0 --max 100000").code, 5, "regardless of the limit");
     let waited = run(&broker, "wait --until lag-below=100000 g --timeout 5s --interval 50ms");
-    assert!(waited.code == 5 && waited.err.contains("committed 5,000 lies past the end 1,000"), "{}", waited.err);
+    assert!(
+        waited.code == 5 && waited.err.contains("committed offset 5,000 is past the log end offset 1,000"),
+        "{}",
+        waited.err
+    );
     let path = format!("{}/consumer-groups/g/lag-summary", cluster(&broker));
     assert_eq!(get(&broker, &path).json()["partitions_past_end"], 1);
 }
 
 #[test]
-fn a_partition_that_was_never_committed_is_not_read_to_its_end() {
+fn a_partition_without_a_commit_counts_as_unread() {
     let broker = Broker::start();
     done(&broker, "topics create t -p 2");
     with_records(&broker, 1, 1_000);
@@ -90,18 +95,18 @@ fn a_partition_that_was_never_committed_is_not_read_to_its_end() {
     assert_eq!((&told["lag"], &told["verdict"]["is"]), (&1_000.into(), &"no-commits".into()));
     assert!(done(&broker, "lag g --sample 0").contains("no offset committed (t-1)"));
     assert_eq!(run(&broker, "lag g --sample 0 --max 0").code, 5);
-    assert!(done(&broker, "groups describe g").ends_with("t-1: 1,000 records, and no offset committed\n"));
+    assert!(done(&broker, "groups describe g").ends_with("t-1: 1,000 records, no committed offset\n"));
     let waited = run(&broker, "wait --until lag-below=0 g --timeout 5s --interval 50ms");
     assert!(waited.code == 5 && waited.err.contains("t-1"), "{}", waited.err);
 }
 
 #[test]
-fn the_end_of_a_transaction_is_nothing_that_waits() {
+fn a_transaction_marker_is_not_an_unread_record() {
     let broker = Broker::start();
     done(&broker, "topics create t -p 1");
     let load = "--topic t --num-records 3 --record-size 10 --throughput -1 --transactional-id x";
     done(&broker, &format!("kafka-producer-perf-test {load} --bootstrap-server {}", broker.bootstrap()));
-    // As programs do that commit what they read in a transaction: one behind the last record.
+    // Commit the offset after the last record, as a transactional consumer does.
     commit(&broker, 3);
     let told = lag(&broker);
     assert_eq!((&told["lag"], &told["lag_ms"], &told["verdict"]["is"]), (&1.into(), &0.into(), &"ok".into()), "{told}");

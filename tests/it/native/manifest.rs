@@ -1,4 +1,4 @@
-//! `logbus export`, `plan` and `apply`: what is written down is what is there, and applying twice changes nothing.
+//! `logbus export`, `plan` and `apply`: an export matches the cluster, and applying a manifest is idempotent.
 
 use std::fs;
 use std::path::PathBuf;
@@ -56,10 +56,10 @@ fn applying_twice_is_an_empty_plan() {
     bench.done(&format!("apply -f {file} --dry-run"));
     assert_eq!(bench.done("topics list -o name").out, "");
 
-    assert!(bench.done(&format!("apply -f {file}")).out.ends_with("done: 3 of 3 changes\n"));
+    assert!(bench.done(&format!("apply -f {file}")).out.ends_with("applied 3 of 3 changes\n"));
     assert_eq!(bench.done("topics list -o name").out, "clicks\norders\n");
-    assert_eq!(bench.done(&format!("apply -f {file}")).out, "Nothing has to change.\n");
-    assert_eq!(bench.done(&format!("plan -f {file}")).out, "Nothing has to change.\n");
+    assert_eq!(bench.done(&format!("apply -f {file}")).out, "No changes are needed.\n");
+    assert_eq!(bench.done(&format!("plan -f {file}")).out, "No changes are needed.\n");
 
     bench.done("configs set --topic clicks retention.ms=5");
     let drift = bench.run(&format!("plan -f {file} -o csv"));
@@ -70,26 +70,26 @@ fn applying_twice_is_an_empty_plan() {
 }
 
 #[test]
-fn what_is_exported_is_what_is_there() {
+fn an_export_matches_the_cluster() {
     let bench = Bench::new();
     bench.done(&format!("apply -f {}", bench.file(FILE).display()));
     let text = bench.done("export").out;
     assert!(text.starts_with("cluster: ") && text.contains("\n      retention.ms: 60000\n"), "{text}");
-    assert!(!text.contains("\n  __"), "the cluster's own topics are not in it: {text}");
+    assert!(!text.contains("\n  __"), "internal topics are not exported: {text}");
     let file = bench.file(&text);
-    assert_eq!(bench.done(&format!("plan -f {}", file.display())).out, "Nothing has to change.\n");
+    assert_eq!(bench.done(&format!("plan -f {}", file.display())).out, "No changes are needed.\n");
     bench.done("topics delete orders --yes");
     bench.done(&format!("apply -f {}", file.display()));
     assert_eq!(bench.done("export").out, text);
 
     let other = Bench::new();
     let refused = other.run(&format!("apply -f {}", file.display()));
-    assert!(refused.code == 1 && refused.err.starts_with("error: the file is for cluster "), "{}", refused.err);
+    assert!(refused.code == 1 && refused.err.starts_with("error: the manifest is for cluster "), "{}", refused.err);
     assert_eq!(other.done("topics list -o name").out, "");
 }
 
 #[test]
-fn nothing_is_deleted_unless_it_is_owned_and_said_twice() {
+fn only_owned_resources_are_pruned_and_only_with_yes() {
     let bench = Bench::new();
     for topic in ["team.a", "team.old", "others"] {
         bench.done(&format!("topics create {topic} -p 1"));
@@ -97,7 +97,7 @@ fn nothing_is_deleted_unless_it_is_owned_and_said_twice() {
     bench.done("configs set --topic team.a retention.ms=5");
     let file = bench.file("owns: [team.]\ntopics:\n  team.a: {}\n");
     let file = file.display();
-    assert_eq!(bench.done(&format!("plan -f {file}")).out, "Nothing has to change.\n");
+    assert_eq!(bench.done(&format!("plan -f {file}")).out, "No changes are needed.\n");
     let shown = bench.done(&format!("apply -f {file} --prune"));
     assert!(shown.out.ends_with("Nothing was changed: add --yes to delete 2 of these.\n"), "{}", shown.out);
     assert_eq!(bench.done("topics list -o name").out, "others\nteam.a\nteam.old\n");
@@ -107,13 +107,13 @@ fn nothing_is_deleted_unless_it_is_owned_and_said_twice() {
 }
 
 #[test]
-fn what_cannot_be_done_is_told_and_the_rest_is_done() {
+fn an_impossible_change_is_reported_and_the_rest_is_applied() {
     let bench = Bench::new();
     bench.done("topics create clicks -p 6");
     let file = bench.file("topics:\n  clicks: {partitions: 3, configs: {retention.ms: 7}}\n");
     let partly = bench.run(&format!("apply -f {}", file.display()));
     assert_eq!(partly.code, 4, "{}", partly.err);
-    assert!(partly.err.contains("error: topic clicks, partitions: partitions cannot be taken away\nhint: "));
+    assert!(partly.err.contains("error: topic clicks, partitions: the partition count cannot be reduced\nhint: "));
     assert!(bench.done("configs describe --topic clicks -o csv").out.contains("retention.ms,7,"));
 
     let wrong = bench.file("topics:\n  clicks:\n    partition: 3\n");
@@ -122,32 +122,33 @@ fn what_cannot_be_done_is_told_and_the_rest_is_done() {
 }
 
 #[test]
-fn a_misspelt_setting_stops_the_whole_file() {
+fn a_misspelled_config_rejects_the_whole_manifest() {
     let bench = Bench::new();
     let file = bench.file("topics:\n  clicks: {partitions: 1}\n  orders: {configs: {retention.mss: 7}}\n");
     for verb in ["plan", "apply"] {
         let refused = bench.run(&format!("{verb} -f {}", file.display()));
-        let said = "topic orders: unknown setting retention.mss: did you mean retention.ms?\nhint: --allow-unknown ";
+        let said = "topic orders: unknown setting retention.mss: did you mean retention.ms?\n\
+             hint: if a plugin on the cluster defines this name, add --allow-unknown";
         assert!(refused.code == 1 && refused.err.contains(said), "{}", refused.err);
     }
-    // What no table of ours has may be known to the cluster; this one knows no more than we do.
+    // A cluster may know a config that logbus's tables do not have. This cluster does not.
     let file = bench.file("topics: {clicks: {partitions: 1, configs: {vendor.tier.enable: true}}}");
     let refused = bench.run(&format!("apply -f {}", file.display()));
     assert!(refused.code == 1 && refused.err.contains("unknown setting vendor.tier.enable\n"), "{}", refused.err);
-    assert_eq!(bench.done("topics list -o name").out, "", "nothing was done");
+    assert_eq!(bench.done("topics list -o name").out, "", "nothing was changed");
     assert_eq!(bench.run(&format!("plan -f {} --allow-unknown", file.display())).code, 5);
 }
 
 #[test]
-fn settings_of_a_group_that_has_no_members_yet_are_applied_once() {
+fn configs_of_a_group_without_members_are_applied_once() {
     let bench = Bench::new();
     let file = bench.file("configs: {groups: {later: {consumer.session.timeout.ms: 50000}}}");
     bench.done(&format!("apply -f {}", file.display()));
-    assert_eq!(bench.done(&format!("plan -f {}", file.display())).out, "Nothing has to change.\n");
+    assert_eq!(bench.done(&format!("plan -f {}", file.display())).out, "No changes are needed.\n");
 }
 
 #[test]
-fn a_change_that_the_cluster_rejects_stops_the_whole_file() {
+fn a_change_that_the_cluster_rejects_stops_the_whole_manifest() {
     let bench = Bench::new();
     bench.done("topics create clicks -p 1");
     let before = bench.done("export").out;
@@ -203,5 +204,5 @@ fn topics_beyond_one_controller_batch_are_created() {
     let others: String = (1..1700).map(|n| format!("  t{n}: *shared\n")).collect();
     let shared = "{partitions: 1, configs: {retention.ms: 1, segment.ms: 60000, flush.ms: 9, retention.bytes: 9}}";
     let file = bench.file(&format!("topics:\n  t0: &shared {shared}\n{others}"));
-    assert!(bench.done(&format!("apply -f {}", file.display())).out.ends_with("done: 1700 of 1700 changes\n"));
+    assert!(bench.done(&format!("apply -f {}", file.display())).out.ends_with("applied 1700 of 1700 changes\n"));
 }

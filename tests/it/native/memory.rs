@@ -1,11 +1,11 @@
-//! What a command that is over at once takes of the machine's memory.
+//! Peak memory of short-lived commands.
 
 use std::process::Command;
 
 use crate::support::harness::{Broker, logbus, logbus_bin, ran, skip};
 
-/// Runs a command, and says how much memory it had at most, in KiB. A process of its own does it: the system charges a child
-/// with what the process had that started it.
+/// Script that runs a command and prints its peak RSS in KiB. It is a separate process because the kernel charges a
+/// child with its parent's memory.
 const PEAK: &str = "
 import resource, subprocess, sys
 done = subprocess.run(sys.argv[1:], stdout=subprocess.DEVNULL)
@@ -13,11 +13,11 @@ print(resource.getrusage(resource.RUSAGE_CHILDREN).ru_maxrss)
 sys.exit(done.returncode)
 ";
 
-/// What is promised, in MiB; a build that is not optimized needs more. `LOGBUS_STRICT=1` holds the binary to the promise.
+/// Documented memory limit in MiB, enforced with `LOGBUS_STRICT=1`. An unoptimized build needs more.
 const PROMISED: u64 = 40;
 
 #[test]
-fn a_command_that_is_over_at_once_stays_below_forty_mebibytes() {
+fn a_short_lived_command_stays_below_40_mib() {
     if Command::new("python3").arg("--version").output().is_err() {
         return skip("the memory of commands", "no python3");
     }

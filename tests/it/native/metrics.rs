@@ -1,4 +1,4 @@
-//! `/metrics`: what is counted of requests, topics, disks and groups, and under which names.
+//! `/metrics`: the names and values of request, topic, disk and group metrics.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -9,7 +9,7 @@ use crate::support::harness::{Broker, logbus, repository, wait_until};
 use crate::support::http::get;
 use crate::support::talk::{Talk, batch_of};
 
-/// The value of a sample, by its name and labels.
+/// Returns the value of the sample with this name and these labels.
 fn value(page: &str, sample: &str) -> Option<f64> {
     page.lines().find_map(|line| line.strip_prefix(sample)?.strip_prefix(' ')?.parse().ok())
 }
@@ -50,7 +50,7 @@ fn requests_are_timed_and_their_errors_and_topics_counted() {
 }
 
 #[test]
-fn the_lag_of_groups_is_told_in_records_and_seconds_and_under_the_names_of_exporters() {
+fn group_lag_is_exported_in_records_and_seconds_and_under_exporter_names() {
     let broker = Broker::with(&["logbus.metrics.exporters=kafka_exporter,kminion"]);
     let talk = Talk::with(&broker.bootstrap());
     talk.create("orders", 1, &[]);
@@ -82,7 +82,7 @@ fn the_lag_of_groups_is_told_in_records_and_seconds_and_under_the_names_of_expor
 }
 
 #[test]
-fn the_board_and_the_alerts_ask_for_metrics_that_there_are() {
+fn the_dashboard_and_alerts_use_only_existing_metrics() {
     let is_name = |c: char| c.is_ascii_lowercase() || c.is_ascii_digit() || c == '_';
     let known: BTreeSet<&str> = logbus::admin::metrics::ALL.iter().map(|metric| metric.name).collect();
     for file in ["alerts.yml", "grafana.json"] {

@@ -1,5 +1,5 @@
-//! `-o`, `--columns`, `--sort`, `--no-headers` and `--watch`: each form on one command, and every command that lists or
-//! describes takes them all.
+//! `-o`, `--columns`, `--sort`, `--no-headers` and `--watch`. Each is tested in depth on one command, and every command
+//! that lists or describes must accept them all.
 
 use std::io::{BufRead as _, BufReader};
 use std::process::{Command, Stdio};
@@ -9,7 +9,7 @@ use serde_json::Value;
 use crate::native::exit_codes::TABLE;
 use crate::support::harness::{Broker, Ran, feed, logbus, logbus_bin, ran, skip};
 
-/// Verbs that only look.
+/// Read-only verbs.
 const LOOKING: [&str; 12] =
     ["list", "describe", "get", "status", "info", "log-dirs", "api-versions", "lag", "isr", "health", "skew", "stale"];
 
@@ -34,7 +34,7 @@ fn with_topics() -> Broker {
 }
 
 #[test]
-fn one_command_in_every_form() {
+fn one_command_in_every_format() {
     let broker = with_topics();
     let table = done(&broker, "topics list");
     assert!(table.starts_with("TOPIC    PARTITIONS  RF"), "{table}");
@@ -53,13 +53,13 @@ fn one_command_in_every_form() {
     assert_eq!((orders[0], orders[4]), ("orders", "2000"), "no grouping of digits");
     assert_eq!(orders[3].parse::<i64>().unwrap(), document["data"][2]["bytes"].as_i64().unwrap());
     assert!(orders[5].ends_with('Z') && orders[5].contains('T'), "{}", orders[5]);
-    assert_eq!(flights[5], "", "empty is nothing, not `-`");
+    assert_eq!(flights[5], "", "a missing value is empty, not `-`");
 
     assert_eq!(done(&broker, "topics list -o name"), "clicks\nflights\norders\n");
 }
 
 #[test]
-fn columns_order_and_header_are_chosen() {
+fn selects_columns_sort_order_and_headers() {
     let broker = with_topics();
     let table = done(&broker, "topics list --columns partitions,topic --sort partitions:desc");
     let rows: Vec<Vec<&str>> = table.lines().map(|line| line.split_whitespace().collect()).collect();
@@ -68,15 +68,18 @@ fn columns_order_and_header_are_chosen() {
     assert_eq!(done(&broker, "topics list -o name --sort size:desc").lines().next(), Some("orders"));
     let json: Value = serde_json::from_str(&done(&broker, "topics list -o json --sort partitions")).unwrap();
     assert_eq!(json["data"][0]["name"], "flights");
-    // A page becomes rows of all topics, each with its topic.
+    // The per-topic output becomes one table, with the topic in each row.
     let csv = done(&broker, "topics describe clicks orders -o csv --columns topic,p,leader --no-headers");
     assert_eq!(csv.lines().count(), 18);
     assert_eq!((csv.lines().next(), csv.lines().last()), (Some("clicks,0,1"), Some("orders,5,1")));
 
     for (words, beginning) in [
-        ("topics list --columns colour", "error: there is no column `colour`\nhint: the columns: topic, partitions, "),
+        (
+            "topics list --columns colour",
+            "error: unknown column `colour`\nhint: available columns: topic, partitions, ",
+        ),
         ("topics list --sort size:up", "error: invalid value 'size:up' for '--sort <COLUMN[:desc]>': "),
-        ("topics list -o json --columns topic", "error: --columns goes with tables and csv\nhint: "),
+        ("topics list -o json --columns topic", "error: --columns requires table, wide or csv output\nhint: "),
     ] {
         let ran = run(&broker, words);
         assert!(ran.code == 2 && ran.err.starts_with(beginning), "{words}: {} {}", ran.code, ran.err);
@@ -84,7 +87,7 @@ fn columns_order_and_header_are_chosen() {
 }
 
 #[test]
-fn a_form_that_could_not_tell_what_was_changed_is_refused_before() {
+fn invalid_output_options_are_rejected_before_any_change() {
     let broker = with_topics();
     for form in ["--columns topic", "--sort size", "-o json --columns name", "-o name --sort when"] {
         let refused = run(&broker, &format!("topics delete clicks --yes {form}"));
@@ -92,11 +95,15 @@ fn a_form_that_could_not_tell_what_was_changed_is_refused_before() {
     }
     assert_eq!(done(&broker, "topics delete clicks --yes --columns name,done --no-headers"), "clicks  yes\n");
     let moved = done(&broker, "topics alter orders --replication-factor 1 -o json");
-    assert_eq!(serde_json::from_str::<Value>(&moved).unwrap()["data"], serde_json::json!([]), "nothing has to move");
+    assert_eq!(
+        serde_json::from_str::<Value>(&moved).unwrap()["data"],
+        serde_json::json!([]),
+        "no reassignment is needed"
+    );
 }
 
 #[test]
-fn a_watched_command_answers_again_and_ends_with_ctrl_c() {
+fn watch_repeats_the_output_until_ctrl_c() {
     let broker = Broker::start();
     let words = ["topics", "list", "-o", "csv", "--columns", "topic", "--no-headers", "--watch", "100ms"];
     let mut command = logbus(words);
@@ -105,11 +112,11 @@ fn a_watched_command_answers_again_and_ends_with_ctrl_c() {
     done(&broker, "topics create late");
     let mut lines = BufReader::new(child.stdout.take().unwrap()).lines().map_while(Result::ok);
     let seen = lines.by_ref().filter(|line| line == "late").take(3).count();
-    assert_eq!(seen, 3, "once a round");
+    assert_eq!(seen, 3, "once per interval");
     rustix::process::kill_process(rustix::process::Pid::from_child(&child), rustix::process::Signal::INT).unwrap();
     lines.for_each(drop);
     assert_eq!(child.wait().unwrap().code(), Some(0));
-    assert_eq!(run(&broker, "topics list --watch -b nowhere").code, 2, "what is wrong at once ends at once");
+    assert_eq!(run(&broker, "topics list --watch -b nowhere").code, 2, "a usage error ends the watch immediately");
 }
 
 fn leaves(command: &clap::Command, path: &str, visit: &mut impl FnMut(&str, &clap::Command)) {
@@ -122,7 +129,7 @@ fn leaves(command: &clap::Command, path: &str, visit: &mut impl FnMut(&str, &cla
 }
 
 #[test]
-fn every_command_that_lists_or_describes_takes_every_form() {
+fn every_command_that_lists_or_describes_supports_every_format() {
     let mut looking = Vec::new();
     leaves(&logbus::cli::command(), "", &mut |path, command| {
         let has = |id: &str| command.get_arguments().any(|arg| arg.get_id() == id);
@@ -161,7 +168,7 @@ fn every_command_that_lists_or_describes_takes_every_form() {
         if table.code == 1
             && ["does not support", "requests are not allowed on PLAINTEXT"].iter().any(|why| table.err.contains(why))
         {
-            // This broker has no such thing, or not for who did not log in.
+            // This broker lacks the feature, or requires authentication for it.
             continue;
         }
         let first = table.out.lines().next().unwrap_or_default();
@@ -187,17 +194,19 @@ fn every_command_that_lists_or_describes_takes_every_form() {
 }
 
 #[test]
-fn who_waits_at_a_terminal_is_told_what_for_and_a_pipe_is_not() {
+fn progress_is_shown_on_a_terminal_but_not_in_a_pipe() {
     let broker = Broker::start();
     let at = broker.bootstrap();
     for words in ["topics create orders -p 1", "groups reset-offsets g --topic orders --to-latest --execute"] {
         assert_eq!(ran(logbus(words.split(' ')).args(["-b", &at]).output().unwrap()).code, 0, "{words}");
     }
-    for (words, doing) in [("lag g --sample 1s", "watching for 1s"), ("health --sample 1s", "asking the cluster")] {
+    for (words, doing) in
+        [("lag g --sample 1s", "measuring consumption for 1s"), ("health --sample 1s", "sampling the cluster")]
+    {
         let line = format!("{} {words} -b {at}", logbus_bin().display());
-        // `script` gives it a terminal.
+        // `script` runs the command in a pseudo-terminal.
         let Ok(seen) = Command::new("script").args(["-qec", &line, "/dev/null"]).env("TERM", "xterm").output() else {
-            return skip("who_waits_at_a_terminal_is_told_what_for", "script");
+            return skip("progress on a terminal", "script");
         };
         let seen = String::from_utf8_lossy(&seen.stdout).into_owned();
         assert!(seen.contains(doing), "{words}: {seen}");

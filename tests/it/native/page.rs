@@ -1,4 +1,4 @@
-//! The page at `/` of the admin daemon, in a real browser.
+//! The admin daemon's web UI at `/`, in a real browser.
 
 use std::process::Command;
 
@@ -8,7 +8,8 @@ use crate::support::harness::{Broker, feed, logbus, skip, wait_until};
 use crate::support::http::{Answer, ask, exchange};
 use crate::support::local_cluster::LocalCluster;
 
-/// What a person sees at an address once the page has asked the cluster; `None`, and a line on stderr, without a browser.
+/// Returns the DOM at `address` after the page has loaded its data. Returns `None` and logs a skip if no browser is
+/// installed.
 fn seen(address: &str) -> Option<String> {
     let profile = tempfile::tempdir().unwrap();
     let mut browser = Command::new("chromium");
@@ -29,7 +30,7 @@ fn picture(admin: &str, cluster: &str) -> Value {
 }
 
 #[test]
-fn an_incident_is_told_in_the_same_words_by_rest_by_the_page_and_by_top() {
+fn rest_the_web_ui_and_top_describe_an_incident_in_the_same_words() {
     let cluster = LocalCluster::start(3, &[]);
     cluster.tool("topics create clicks -p 3 --rf 3");
     let id = cluster.metadata().and_then(|metadata| metadata.cluster_id).expect("a cluster has an id");
@@ -47,13 +48,13 @@ fn an_incident_is_told_in_the_same_words_by_rest_by_the_page_and_by_top() {
     let top = String::from_utf8_lossy(&top.stdout).into_owned();
     assert!(top.contains("broker 3 is fenced since"), "{top}");
     let Some(page) = seen(&format!("http://{admin}/")) else { return };
-    for words in ["1 thing is wrong", &cause(), "logbus brokers describe 3", "broker 3 fell out of the ISR"] {
+    for words in ["1 problem", &cause(), "logbus brokers describe 3", "broker 3 fell out of the ISR"] {
         assert!(page.contains(words), "{words}: {page}");
     }
 }
 
 #[test]
-fn names_become_text_and_a_link_shows_one_group() {
+fn names_are_escaped_and_a_link_shows_one_group() {
     let broker = Broker::start();
     for words in ["topics create t -p 2", "groups reset-offsets <b>&g --topic t --to-earliest --execute"] {
         let undo = tempfile::tempdir().unwrap();

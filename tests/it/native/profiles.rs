@@ -1,11 +1,11 @@
-//! Profiles: which one counts, what they forbid, and that nothing gets past them; and the links of Kafka's names.
+//! Profile precedence and restrictions, and the links for Kafka's script names.
 
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::Path;
 
 use crate::support::harness::{Broker, Ran, feed, free_port, logbus, logbus_bin, ran};
 
-/// Runs a command line with a folder for profiles.
+/// Runs a command line with `home` as the config directory.
 fn run(home: &Path, words: &str) -> Ran {
     ran(logbus(words.split_whitespace()).env("XDG_CONFIG_HOME", home).output().unwrap())
 }
@@ -18,7 +18,7 @@ fn done(home: &Path, words: &str) -> String {
 }
 
 #[test]
-fn the_command_line_counts_before_a_named_profile_and_that_before_the_environment_and_that_before_the_one_in_use() {
+fn precedence_is_command_line_then_named_profile_then_environment_then_current_profile() {
     let home = tempfile::tempdir().unwrap();
     let home = home.path();
     let ports: Vec<u16> = (0..4).map(|_| free_port()).collect();
@@ -40,15 +40,15 @@ fn the_command_line_counts_before_a_named_profile_and_that_before_the_environmen
     assert_eq!(asked(list, &all), 1);
     assert_eq!(asked(list, &[server]), 2);
     assert_eq!(asked(list, &[]), 3);
-    // Kafka's tools know of profiles when the environment names one, and only then.
+    // The Kafka-named tools use a profile only if the environment names one.
     let tool = format!("kafka-topics --list --bootstrap-server 127.0.0.1:{}", ports[0]);
     let mut command = logbus(tool.split_whitespace());
     command.env("XDG_CONFIG_HOME", home).env("LOGBUS_PROFILE", "nothing");
-    assert_eq!(ran(command.output().unwrap()).err, "LOGBUS_PROFILE: there is no profile nothing\n");
+    assert_eq!(ran(command.output().unwrap()).err, "LOGBUS_PROFILE: profile nothing does not exist\n");
 }
 
 #[test]
-fn a_profile_is_kept_for_its_owner_and_shown_without_secrets() {
+fn a_profile_is_readable_only_by_its_owner_and_shown_without_secrets() {
     let home = tempfile::tempdir().unwrap();
     let file = home.path().join("eu.properties");
     let login = "security.protocol=SASL_PLAINTEXT\nsasl.mechanism=PLAIN\nbootstrap.servers=a:9092\n\
@@ -66,9 +66,9 @@ fn a_profile_is_kept_for_its_owner_and_shown_without_secrets() {
     let again = run(home, &format!("profiles import {}", file.display()));
     assert_eq!(
         (again.code, again.err.as_str()),
-        (1, "error: there is a profile eu already\nhint: --force replaces it\n")
+        (1, "error: profile eu already exists\nhint: use --force to replace it\n")
     );
-    // What could not be used is refused before it is kept.
+    // An unusable profile is rejected before it is saved.
     let wrong = run(home, "profiles create x -b a:1 --set security.protocol=SASL_SSL");
     assert!(wrong.code != 0 && wrong.err.contains("sasl.mechanism"), "{}", wrong.err);
     done(home, "profiles delete eu");
@@ -76,7 +76,7 @@ fn a_profile_is_kept_for_its_owner_and_shown_without_secrets() {
 }
 
 #[test]
-fn a_profile_forbids_changes_to_native_commands_and_to_kafka_tools_under_it() {
+fn a_profile_blocks_changes_by_native_commands_and_kafka_named_tools() {
     let broker = Broker::start();
     let home = tempfile::tempdir().unwrap();
     let (home, at) = (home.path(), broker.bootstrap());
@@ -97,7 +97,7 @@ fn a_profile_forbids_changes_to_native_commands_and_to_kafka_tools_under_it() {
     ] {
         let refused = run(home, &format!("{words} -C look"));
         assert!(refused.code != 0, "{words}");
-        assert!(refused.err.contains("profile look forbids it: it is read-only"), "{words}: {}", refused.err);
+        assert!(refused.err.contains("blocked by profile look: the profile is read-only"), "{words}: {}", refused.err);
         assert!(refused.err.contains("hint: choose another profile"), "{words}: {}", refused.err);
     }
     for words in [
@@ -126,7 +126,7 @@ fn a_profile_forbids_changes_to_native_commands_and_to_kafka_tools_under_it() {
 }
 
 #[test]
-fn a_copy_leaves_a_cluster_that_may_only_be_read_and_enters_another_by_its_own_rules() {
+fn a_copy_reads_from_a_read_only_cluster_and_obeys_the_destination_profile() {
     let (from, to) = (Broker::start(), Broker::start());
     let home = tempfile::tempdir().unwrap();
     let home = home.path();
@@ -150,21 +150,25 @@ fn a_copy_leaves_a_cluster_that_may_only_be_read_and_enters_another_by_its_own_r
         ("copies --to-profile archive".to_owned(), "archive"),
     ] {
         let refused = copied(&same);
-        assert!(refused.err.contains(&format!("profile {profile} forbids it: it is read-only")), "{}", refused.err);
+        assert!(
+            refused.err.contains(&format!("blocked by profile {profile}: the profile is read-only")),
+            "{}",
+            refused.err
+        );
     }
     // Another address of the same cluster.
     let renamed = from.bootstrap().replace("127.0.0.1", "localhost");
     let refused = copied(&format!("copies --to-bootstrap-server {renamed}"));
-    assert!(refused.err.contains("profile prod forbids it: it is read-only"), "{}", refused.err);
+    assert!(refused.err.contains("blocked by profile prod: the profile is read-only"), "{}", refused.err);
     let redrive = format!("redrive orders copies -C prod --to-bootstrap-server {}", to.bootstrap());
     let refused = run(home, &format!("{redrive} --dry-run"));
-    assert!(refused.code == 1 && refused.err.contains("hint: --state FILE keeps"), "{}", refused.err);
+    assert!(refused.code == 1 && refused.err.contains("hint: use --state FILE to save progress"), "{}", refused.err);
     let driven = run(home, &format!("{redrive} --state {}", home.join("orders.state").display()));
     assert!(driven.code == 0 && driven.out.starts_with("copied 2 records"), "{}{}", driven.out, driven.err);
 }
 
 #[test]
-fn links_are_made_for_every_tool_and_nobody_elses_file_is_touched() {
+fn links_are_created_for_every_tool_without_overwriting_other_files() {
     let home = tempfile::tempdir().unwrap();
     let bin = home.path().join("bin");
     std::fs::create_dir(&bin).unwrap();
@@ -173,7 +177,7 @@ fn links_are_made_for_every_tool_and_nobody_elses_file_is_touched() {
     let tried = run(home.path(), &format!("{} --dry-run", words("install")));
     assert!(tried.code == 4 && tried.out.contains("would link ") && std::fs::read_dir(&bin).unwrap().count() == 1);
     let made = run(home.path(), &words("install"));
-    assert!(made.code == 4 && made.err.contains("kafka-topics.sh is not a link to this program, and stays"));
+    assert!(made.code == 4 && made.err.contains("kafka-topics.sh: it exists and is not a link to this program"));
     assert_eq!(std::fs::read_to_string(bin.join("kafka-topics.sh")).unwrap(), "mine");
     let linked = std::process::Command::new(bin.join("kafka-topics")).arg("--version").output().unwrap();
     assert!(linked.status.success());
@@ -187,7 +191,7 @@ fn links_are_made_for_every_tool_and_nobody_elses_file_is_touched() {
     assert_eq!(left, ["kafka-topics.sh"]);
 }
 
-/// What stands in `bin/` of Apache Kafka 4.4.
+/// The scripts in `bin/` of Apache Kafka 4.4.
 const SCRIPTS: &str =
     "connect-distributed connect-internal-topics connect-mirror-maker connect-plugin-path connect-standalone kafka-acls
     kafka-broker-api-versions kafka-client-metrics kafka-cluster kafka-configs kafka-console-consumer
@@ -200,7 +204,7 @@ const SCRIPTS: &str =
     kafka-verifiable-share-consumer trogdor";
 
 #[test]
-fn every_script_of_apache_kafka_gets_a_link_that_answers() {
+fn every_apache_kafka_script_gets_a_working_link() {
     let home = tempfile::tempdir().unwrap();
     let bin = home.path().join("bin");
     std::fs::create_dir(&bin).unwrap();
@@ -218,7 +222,7 @@ fn every_script_of_apache_kafka_gets_a_link_that_answers() {
 }
 
 #[test]
-fn what_only_a_jvm_can_do_says_so_in_one_sentence() {
+fn a_tool_that_needs_a_jvm_fails_with_one_line() {
     let version = ran(logbus(["kafka-run-class.sh", "kafka.admin.TopicCommand", "--version"]).output().unwrap());
     assert_eq!((version.code, version.err.as_str()), (0, ""), "{}", version.out);
     for name in ["connect-distributed.sh", "kafka-jmx", "trogdor.sh"] {

@@ -39,7 +39,7 @@ fn a_drain_from_top_is_throttled_until_it_ends() {
     let undo = tempfile::tempdir().unwrap();
     let args = ["top", "-s", "brokers", "--throttle", "1", "-b", cluster.bootstrap()];
     let Some(top) = Terminal::run("draining from top", &args, undo.path()) else { return };
-    top.shows("1 partition, in sync");
+    top.shows("1 partition in sync");
     top.types("G");
     top.shows("▸ 3");
     top.types("ad");

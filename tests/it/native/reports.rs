@@ -34,7 +34,7 @@ fn send(broker: &Broker, words: &str, lines: &str) {
 }
 
 #[test]
-fn what_nobody_uses_is_listed_with_its_reason_and_a_script() {
+fn unused_resources_are_listed_with_a_reason_and_a_script() {
     let broker = Broker::start();
     for topic in ["used", "idle", "never"] {
         done(&broker, &format!("topics create {topic} -p 1"));
@@ -55,7 +55,7 @@ fn what_nobody_uses_is_listed_with_its_reason_and_a_script() {
         .collect();
     assert_eq!(told, [("idle", "idle"), ("never", "no-records"), ("left", "left-behind")]);
     let text = std::fs::read_to_string(script).unwrap();
-    // Whoever runs it may have another cluster in use.
+    // The script names the cluster, because its user's current profile may point to another one.
     for line in ["topics delete 'idle'", "groups delete 'left'"] {
         assert!(text.contains(&format!("\nlogbus {line} -b '{}' --yes\n", broker.bootstrap())), "{text}");
     }
@@ -63,7 +63,7 @@ fn what_nobody_uses_is_listed_with_its_reason_and_a_script() {
 }
 
 #[test]
-fn what_a_member_reads_is_in_use_though_it_commits_nothing() {
+fn a_topic_with_a_consumer_is_in_use_even_without_commits() {
     let broker = Broker::start();
     for topic in ["idle", "read"] {
         done(&broker, &format!("topics create {topic} -p 1"));
@@ -81,7 +81,7 @@ fn what_a_member_reads_is_in_use_though_it_commits_nothing() {
 }
 
 #[test]
-fn while_a_group_does_not_tell_what_it_reads_no_topic_is_called_stale() {
+fn no_topic_is_stale_while_the_offsets_of_a_group_are_unreadable() {
     let switch = Arc::new(AtomicBool::new(false));
     let silent = changed::<OffsetFetchRequest>(|answer| {
         answer.groups.iter_mut().for_each(|group| group.error_code = ErrorCode::GroupAuthorizationFailed.code());
@@ -108,16 +108,16 @@ fn capacity_is_measured_or_given() {
     let measured = json(&broker, "report capacity t --window 1h");
     let row = &measured["topics"][0];
     let number = |name: &str| row[name].as_f64().unwrap();
-    // It is as old as its records are, whatever the window.
+    // The measured period is the age of the records, regardless of the window.
     assert!((number("records_per_second") * number("measured_s") - 7_200.0).abs() < 1.0, "{row}");
     assert!(number("measured_s") < 3_600.0 && number("disk_now") > 0.0, "{row}");
     if number("measured_s") < 60.0 {
-        assert_eq!(row["needs"]["disk"], Value::Null, "too young to say");
+        assert_eq!(row["needs"]["disk"], Value::Null, "too little data for an estimate");
     }
 }
 
 #[test]
-fn a_topic_that_clients_still_write_to_is_told_of_and_looked_for_again() {
+fn deleting_a_busy_topic_warns_and_detects_its_recreation() {
     let broker = Broker::start();
     done(&broker, "topics create idle -p 3");
     assert_eq!(run(&broker, "topics delete idle --yes").err, "");
@@ -127,7 +127,7 @@ fn a_topic_that_clients_still_write_to_is_told_of_and_looked_for_again() {
         let (stop, bootstrap) = (stop.clone(), broker.bootstrap());
         move || {
             while !stop.load(Relaxed) {
-                // A record for a partition that the topic no longer has would be tried for two minutes.
+                // A record for a partition that the topic no longer has would be retried for two minutes.
                 feed(&mut logbus(["produce", "busy", "-p", "0", "-b", &bootstrap]), "x\n");
             }
         }
@@ -135,7 +135,7 @@ fn a_topic_that_clients_still_write_to_is_told_of_and_looked_for_again() {
     assert!(crate::support::harness::wait_until(|| json(&broker, "topics list")[0]["records"].as_i64() > Some(0)));
     let shown = run(&broker, "topics delete busy");
     let mut deleted = run(&broker, "topics delete busy --yes");
-    // It may have taken the writer longer than anybody waits.
+    // The producer may recreate the topic only after the command has stopped checking.
     let is_back = crate::support::harness::wait_until(|| {
         if deleted.code != 4 {
             deleted = run(&broker, "topics delete busy --yes");
@@ -144,16 +144,16 @@ fn a_topic_that_clients_still_write_to_is_told_of_and_looked_for_again() {
     });
     stop.store(true, Relaxed);
     writer.join().unwrap();
-    let warning = "warning: busy is still written to: ";
+    let warning = "warning: topic busy is still being written to: ";
     assert!(shown.code == 0 && shown.err.starts_with(warning), "{}", shown.err);
-    assert!(is_back && deleted.out == "deleted busy\n", "{}", deleted.err);
-    let back =
-        "error: busy is there again: a client that still uses it had it made, with 1 partition and RF 1; it had ";
+    assert!(is_back && deleted.out == "deleted topic busy\n", "{}", deleted.err);
+    let back = "error: topic busy was recreated by a client that still uses it, with 1 partition and replication factor 1; \
+         it had ";
     assert!(deleted.err.contains(warning) && deleted.err.contains(back), "{}", deleted.err);
 }
 
 #[test]
-fn hot_partitions_and_the_keys_that_make_them_are_found() {
+fn finds_hot_partitions_and_their_keys() {
     let broker = Broker::start();
     done(&broker, "topics create t -p 4");
     let lines: String = (0..400).map(|n| format!("k{n}:v\n")).collect::<String>() + &"hot:v\n".repeat(600);

@@ -1,4 +1,4 @@
-//! What the admin daemon changes and shows of a cluster: settings, offsets, members, moves, records, transactions.
+//! The admin daemon's REST API for configs, offsets, members, reassignments, records and transactions.
 
 use std::process::{Child, Stdio};
 
@@ -9,14 +9,14 @@ use crate::support::harness::{Broker, feed, logbus, wait_until};
 use crate::support::http::{Answer, ask, cluster, exchange, get, request};
 use crate::support::local_cluster::LocalCluster;
 
-/// Posts a document, and gives the status and the document that came back.
+/// Posts a JSON body, and returns the response's status and body.
 fn post(broker: &Broker, path: &str, body: &Value) -> (u16, Value) {
     let answer = request(broker, "POST", path, &body.to_string());
     let document = if answer.body.is_empty() { Value::Null } else { answer.json() };
     (answer.status, document)
 }
 
-/// A topic with so many records, `v0` and on, in one partition.
+/// Starts a broker with a one-partition topic that holds the records `v0`, `v1` and so on.
 fn with_records(topic: &str, records: usize) -> Broker {
     let broker = Broker::start();
     let (status, made) = post(&broker, &format!("{}/topics", cluster(&broker)), &json!({"topic_name": topic}));
@@ -27,7 +27,7 @@ fn with_records(topic: &str, records: usize) -> Broker {
     broker
 }
 
-/// A member of a group, which ends with the test.
+/// A consumer process that is killed on drop.
 struct Member(Child);
 
 impl Member {
@@ -49,7 +49,7 @@ impl Drop for Member {
 }
 
 #[test]
-fn settings_are_read_changed_and_taken_back_wherever_they_belong() {
+fn configs_are_read_set_and_deleted_at_every_level() {
     let broker = Broker::start();
     let at = cluster(&broker);
     assert_eq!(post(&broker, &format!("{at}/topics"), &json!({"topic_name": "t"})).0, 201);
@@ -79,7 +79,7 @@ fn settings_are_read_changed_and_taken_back_wherever_they_belong() {
 }
 
 #[test]
-fn several_settings_change_together_or_not_at_all() {
+fn a_batch_config_change_is_atomic() {
     let broker = Broker::start();
     let topic = format!("{}/topics/t", cluster(&broker));
     assert_eq!(post(&broker, &format!("{}/topics", cluster(&broker)), &json!({"topic_name": "t"})).0, 201);
@@ -89,7 +89,7 @@ fn several_settings_change_together_or_not_at_all() {
     };
     let both = json!([{"name": "retention.ms", "value": "1000000"}, {"name": "cleanup.policy", "operation": "APPEND", "value": "compact"}]);
     assert_eq!(alter(both.clone(), true), (204, Value::Null));
-    assert_ne!(value("retention.ms"), "1000000", "only asked about");
+    assert_ne!(value("retention.ms"), "1000000", "validate_only changes nothing");
     assert_eq!(alter(both, false), (204, Value::Null));
     assert_eq!((value("retention.ms"), value("cleanup.policy")), (json!("1000000"), json!("delete,compact")));
     let (status, refused) =
@@ -109,7 +109,7 @@ fn a_topic_gets_more_partitions_and_never_fewer() {
     let patch = |body: &str| request(&broker, "PATCH", &topic, body);
     let has = |partitions: i32| get(&broker, &topic).json()["partitions_count"] == partitions;
     assert_eq!(patch(r#"{"partitions_count":4,"validate_only":true}"#).status, 200);
-    assert!(has(1), "only asked about");
+    assert!(has(1), "validate_only changes nothing");
     let more = patch(r#"{"partitions_count":4}"#);
     assert_eq!((more.status, &more.json()["partitions_count"]), (200, &json!(4)), "{}", more.body);
     assert!(wait_until(|| has(4)));
@@ -118,12 +118,12 @@ fn a_topic_gets_more_partitions_and_never_fewer() {
 }
 
 #[test]
-fn a_reset_shows_its_diff_and_changes_nothing_until_told() {
+fn a_reset_only_previews_its_diff_by_default() {
     let broker = with_records("orders", 30);
     let group = format!("{}/consumer-groups/rest-reset", cluster(&broker));
     let reset = |body: Value| {
         let mut answer = (0, Value::Null);
-        // The first question about a group makes the broker create the topic that holds groups.
+        // The first group request makes the broker create the offsets topic.
         wait_until(|| {
             answer = post(&broker, &format!("{group}/offsets:reset"), &body);
             answer.0 != 503
@@ -159,7 +159,7 @@ fn a_reset_shows_its_diff_and_changes_nothing_until_told() {
 }
 
 #[test]
-fn a_group_with_members_is_not_moved_and_names_them() {
+fn a_reset_of_an_active_group_is_rejected_and_names_the_members() {
     let broker = with_records("clicks", 5);
     let _member = Member::join(&broker, "clicks", "rest-live");
     let group = format!("{}/consumer-groups/rest-live", cluster(&broker));
@@ -183,7 +183,7 @@ fn a_group_with_members_is_not_moved_and_names_them() {
 }
 
 #[test]
-fn a_broker_is_drained_and_a_move_is_watched_and_stopped() {
+fn a_drain_starts_a_reassignment_that_can_be_watched_and_cancelled() {
     let nodes = LocalCluster::start(2, &[]);
     let authority = nodes.status()[0]["admin"].as_str().unwrap().to_owned();
     let ask = |method: &str, path: &str, body: Value| -> Answer {
@@ -193,7 +193,7 @@ fn a_broker_is_drained_and_a_move_is_watched_and_stopped() {
     let at = format!("/v3/clusters/{id}");
     let made = ask("POST", &format!("{at}/topics"), json!({"topic_name": "t", "replicas_assignments": {"0": [2]}}));
     assert_eq!(made.status, 201, "{}", made.body);
-    // More than a follower fetches before its rate is looked at.
+    // More data than a follower fetches before the throttle takes effect.
     let value = "x".repeat(700_000);
     let record = json!({"value": {"type": "STRING", "data": value}});
     for _ in 0..12 {
@@ -219,7 +219,7 @@ fn a_broker_is_drained_and_a_move_is_watched_and_stopped() {
         let all = ask("GET", &format!("{at}/{list}"), json!({})).json();
         assert!(all["data"].as_array().unwrap().iter().any(|p| p["topic_name"] == "t"), "{all}");
     }
-    assert_eq!(drain(json!({})).status, 409, "one move at a time");
+    assert_eq!(drain(json!({})).status, 409, "one reassignment at a time");
     assert_eq!(ask("DELETE", &moving, json!({})).status, 204);
     assert_eq!(ask("DELETE", &moving, json!({})).status, 404);
     assert_eq!(ask("POST", &format!("{at}/brokers/9:drain"), json!({})).status, 404);
@@ -284,7 +284,7 @@ fn records_are_sent_and_read_as_text_json_and_bytes() {
 }
 
 #[test]
-fn an_open_transaction_is_found_by_whom_it_holds_back_and_aborted() {
+fn an_open_transaction_is_found_from_the_last_stable_offset_and_aborted() {
     let broker = with_records("t", 2);
     let at = cluster(&broker);
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
@@ -310,7 +310,7 @@ fn an_open_transaction_is_found_by_whom_it_holds_back_and_aborted() {
 }
 
 #[test]
-fn log_directories_are_told_with_their_replicas() {
+fn log_directories_are_listed_with_their_replicas() {
     let broker = with_records("t", 2);
     let dirs = get(&broker, &format!("{}/brokers/1/log-dirs", cluster(&broker))).json();
     let dir = &dirs["data"][0];
@@ -320,7 +320,7 @@ fn log_directories_are_told_with_their_replicas() {
 }
 
 #[test]
-fn every_answer_has_an_id_and_a_body_that_is_too_large_is_told_so() {
+fn every_response_has_a_request_id_and_a_large_body_gets_413() {
     let broker = Broker::start();
     let authority = broker.admin().trim_start_matches("http://").to_owned();
     let host = format!("Host: {authority}\r\n");
@@ -333,7 +333,7 @@ fn every_answer_has_an_id_and_a_body_that_is_too_large_is_told_so() {
 }
 
 #[test]
-fn a_change_that_is_sent_again_under_its_key_is_made_once() {
+fn a_retry_with_the_same_idempotency_key_is_applied_once() {
     let broker = with_records("t", 0);
     let authority = broker.admin().trim_start_matches("http://").to_owned();
     let records = format!("{}/topics/t/records", cluster(&broker));
@@ -351,7 +351,7 @@ fn a_change_that_is_sent_again_under_its_key_is_made_once() {
 }
 
 #[test]
-fn a_method_that_an_action_does_not_have_is_refused_with_those_it_has() {
+fn an_unsupported_method_gets_405_with_an_allow_header() {
     let broker = Broker::start();
     let authority = broker.admin().trim_start_matches("http://").to_owned();
     let at = cluster(&broker);

@@ -1,4 +1,4 @@
-//! Files as people save them: marks, UTF-16, ends of lines and separators of other systems.
+//! Input files with byte order marks, UTF-16, and the line endings and separators of other systems.
 
 use std::path::Path;
 
@@ -16,7 +16,7 @@ fn done<const N: usize>(broker: &Broker, words: [&str; N]) -> String {
     ran.out
 }
 
-/// As Windows PowerShell's `>` writes it.
+/// Encodes text as UTF-16LE with a BOM, as Windows PowerShell's `>` does.
 fn wide(text: &str) -> Vec<u8> {
     format!("\u{feff}{text}").encode_utf16().flat_map(u16::to_le_bytes).collect()
 }
@@ -28,7 +28,7 @@ fn saved(folder: &Path, name: &str, bytes: &[u8]) -> String {
 }
 
 #[test]
-fn both_producers_take_lines_as_other_systems_end_them() {
+fn both_producers_accept_cr_and_crlf_line_endings() {
     let broker = Broker::start();
     for (topic, words) in [
         ("native", vec!["produce", "native", "-b"]),
@@ -43,7 +43,7 @@ fn both_producers_take_lines_as_other_systems_end_them() {
 }
 
 #[test]
-fn a_file_of_lines_has_the_same_keys_with_a_mark_and_in_utf_16() {
+fn keys_are_the_same_with_a_bom_and_in_utf_16() {
     let broker = Broker::start();
     let folder = tempfile::tempdir().unwrap();
     done(&broker, ["topics", "create", "t"]);
@@ -56,7 +56,7 @@ fn a_file_of_lines_has_the_same_keys_with_a_mark_and_in_utf_16() {
 }
 
 #[test]
-fn a_line_that_is_too_large_for_the_client_is_named_with_its_limit_and_what_became_of_the_others() {
+fn an_oversized_line_is_reported_with_the_limit_and_the_lines_already_sent() {
     let broker = Broker::start();
     done(&broker, ["topics", "create", "t"]);
     let lines = format!("one\ntwo\n{}\nfour\n", "x".repeat(2_000));
@@ -64,14 +64,14 @@ fn a_line_that_is_too_large_for_the_client_is_named_with_its_limit_and_what_beca
     let words = ["produce", "t", "-X", "max.request.size=1000", "-b", bootstrap.as_str()];
     let refused = feed(&mut logbus(words), &lines);
     assert_eq!(refused.code, 1);
-    for part in ["line 3: ", "max.request.size=1000", "the 2 lines before it were sent", "-X max.request.size=BYTES"] {
+    for part in ["line 3: ", "max.request.size=1000", "the previous 2 lines were sent", "-X max.request.size=BYTES"] {
         assert!(refused.err.contains(part), "{part}: {}", refused.err);
     }
     assert_eq!(done(&broker, ["consume", "t", "--from-beginning", "--until", "end"]), "one\ntwo\n");
 }
 
 #[test]
-fn a_client_file_counts_however_it_was_saved_and_misspelt_settings_are_named() {
+fn a_utf_16_client_config_is_applied_and_misspelled_settings_are_reported() {
     let broker = Broker::start();
     let folder = tempfile::tempdir().unwrap();
     let asks_for_tls = saved(folder.path(), "wide.properties", &wide("security.protocol=SSL\r\n"));
@@ -89,7 +89,7 @@ fn a_client_file_counts_however_it_was_saved_and_misspelt_settings_are_named() {
 }
 
 #[test]
-fn settings_of_a_node_in_utf_16_format_nothing() {
+fn a_utf_16_server_config_is_rejected_before_formatting() {
     let folder = tempfile::tempdir().unwrap();
     let config = saved(folder.path(), "server.properties", &wide("node.id=1\r\nlog.dirs=/nowhere\r\n"));
     let id = "5L6g3nShT-eMCtK--X86sw";
@@ -144,7 +144,7 @@ fn offsets_read_back_from_kafkas_export_and_from_a_spreadsheet() {
 }
 
 #[test]
-fn a_plan_and_a_declaration_may_have_a_mark() {
+fn a_plan_and_a_manifest_may_have_a_bom() {
     let broker = Broker::start();
     let folder = tempfile::tempdir().unwrap();
     done(&broker, ["topics", "create", "t"]);
@@ -162,6 +162,6 @@ fn a_plan_and_a_declaration_may_have_a_mark() {
             verified.err
         );
         let declared = saved(folder.path(), &format!("declared{at}.yaml"), &save(declared));
-        assert_eq!(done(&broker, ["plan", "-f", &declared]), "Nothing has to change.\n");
+        assert_eq!(done(&broker, ["plan", "-f", &declared]), "No changes are needed.\n");
     }
 }

@@ -6,13 +6,13 @@ use crate::support::apache_kafka::ApacheKafka;
 use crate::support::harness::{Ran, free_port, logbus, ran, wait_until};
 use crate::support::tls_front::fixture;
 
-/// How one case reaches the broker: the port, the client's properties, and the beginning of what `topics list` says,
-/// or nothing where it works.
+/// A client configuration and its expected result.
 struct Case {
     port: u16,
     properties: String,
+    /// Expected text in the error of `topics list`, where `…` matches anything. Empty if the command succeeds.
     said: &'static str,
-    /// What `kafka-topics` says on stdout, in Java's words.
+    /// Start of the stdout of `kafka-topics`, which matches the Java tool's.
     java: &'static str,
 }
 
@@ -32,7 +32,7 @@ fn login(mechanism: &str, module: &str, user: &str, password: &str) -> String {
 }
 
 #[test]
-fn every_way_to_secure_a_listener_works_and_what_fails_is_named() {
+fn every_security_protocol_works_and_failures_are_explained() {
     let directory = tempfile::tempdir().unwrap();
     let [ssl, mutual, sasl, sasl_ssl] = [(); 4].map(|()| free_port());
     let (broker, trust) = (fixture("broker.p12"), fixture("trust.p12"));
@@ -121,41 +121,42 @@ fn every_way_to_secure_a_listener_works_and_what_fails_is_named() {
         case(
             sasl,
             &login("SCRAM-SHA-256", scram, "bob", "wrong"),
-            "with SASL SCRAM-SHA-256: Authentication failed during authentication due to invalid credentials",
+            "SASL SCRAM-SHA-256 authentication with … failed: Authentication failed during authentication due to \
+             invalid credentials",
             "Error while executing topic command : Authentication failed during authentication due to invalid credentials \
              with SASL mechanism SCRAM-SHA-256\n",
         ),
         case(
             sasl,
             &login("PLAIN", "plain.PlainLoginModule", "alice", "wrong"),
-            "with SASL PLAIN: Authentication failed: Invalid username or password",
+            "SASL PLAIN authentication with … failed: Authentication failed: Invalid username or password",
             "Error while executing topic command : Authentication failed: Invalid username or password\n",
         ),
         case(
             sasl_ssl,
             &over_tls(login("PLAIN", "plain.PlainLoginModule", "alice", "alice-secret")),
-            "the listener does not take this mechanism, but SCRAM-SHA-512",
+            "the listener does not support this mechanism; it supports SCRAM-SHA-512",
             "Error while executing topic command : Client SASL mechanism 'PLAIN' not enabled in the server, enabled \
              mechanisms are [SCRAM-SHA-512]\n",
         ),
         case(
             plain,
             &login("PLAIN", "plain.PlainLoginModule", "alice", "alice-secret"),
-            "the listener does not speak SASL",
+            "the listener does not use SASL",
             "Error while executing topic command : Unexpected handshake request with client mechanism PLAIN, enabled \
              mechanisms are []\n",
         ),
         case(
             mutual,
             &tls,
-            "the broker refused: ",
+            "the broker sent the TLS alert ",
             "Error while executing topic command : Failed to process post-handshake messages\n",
         ),
-        case(ssl, "", "the listener speaks TLS", "Error while executing topic command : SSL handshake failed\n"),
+        case(ssl, "", "the listener requires TLS", "Error while executing topic command : SSL handshake failed\n"),
         case(
             plain,
             &tls,
-            "the listener does not speak TLS",
+            "the listener does not use TLS",
             "Error while executing topic command : SSL handshake failed\n",
         ),
         case(sasl, "", "closed the connection during Metadata", ""),
@@ -163,13 +164,17 @@ fn every_way_to_secure_a_listener_works_and_what_fails_is_named() {
     let mut wrong = Vec::new();
     for (number, Case { port, properties, said, java }) in cases.iter().enumerate() {
         let native = run(&["topics", "list", "--timeout", "90s", "-b"], *port, properties, &[]);
-        let is_right = if said.is_empty() { native.code == 0 } else { native.code != 0 && native.err.contains(said) };
+        let is_right = if said.is_empty() {
+            native.code == 0
+        } else {
+            native.code != 0 && said.split('…').all(|part| native.err.contains(part))
+        };
         if !is_right {
             wrong.push(format!("case {number}: exit code {}\n{}{}", native.code, native.out, native.err));
         }
         if !java.is_empty() {
             let tool = run(&["kafka-topics", "--list", "--bootstrap-server"], *port, properties, &[]);
-            // Below Java's line stands the reason, which Java leaves to its log.
+            // The cause follows Java's line. Java only logs it.
             if tool.code != 1 || !tool.out.starts_with(java) {
                 wrong.push(format!("case {number}, kafka-topics: exit code {}\n{}{}", tool.code, tool.out, tool.err));
             }
@@ -177,7 +182,7 @@ fn every_way_to_secure_a_listener_works_and_what_fails_is_named() {
     }
     assert!(wrong.is_empty(), "{}", wrong.join("\n"));
 
-    // A login that a file of JAAS holds, as KAFKA_OPTS names it.
+    // Credentials from a JAAS file that KAFKA_OPTS names.
     let jaas = tempfile::NamedTempFile::new().unwrap();
     let module = "KafkaClient { org.apache.kafka.common.security.plain.PlainLoginModule required\n \
                   username=\"alice\" password=\"alice-secret\"; };";
@@ -187,7 +192,7 @@ fn every_way_to_secure_a_listener_works_and_what_fails_is_named() {
     let listed = run(&["topics", "list", "-b"], sasl, properties, &[("KAFKA_OPTS", opts)]);
     assert_eq!(listed.code, 0, "{}", listed.err);
 
-    // Records go through TLS and a login as well.
+    // Producing and consuming work over TLS with SASL too.
     let secure = over_tls(login("SCRAM-SHA-512", scram, "carol", "carol-secret"));
     assert_eq!(run(&["topics", "create", "clicks", "-b"], sasl_ssl, &secure, &[]).code, 0);
     let written = run(&["doctor", "--topic", "clicks", "--write", "-b"], sasl_ssl, &secure, &[]);
@@ -195,10 +200,10 @@ fn every_way_to_secure_a_listener_works_and_what_fails_is_named() {
     let read = run(&["consume", "clicks", "--from-beginning", "-n", "1", "-b"], sasl_ssl, &secure, &[]);
     assert!(read.code == 0 && read.out.contains("logbus doctor"), "{}{}", read.out, read.err);
 
-    // The doctor names the step.
+    // `doctor` names the failed step.
     for (port, properties, words) in [
         (sasl, login("SCRAM-SHA-256", scram, "bob", "wrong"), "invalid credentials"),
-        (sasl_ssl, over_tls(login("PLAIN", "plain.PlainLoginModule", "alice", "x")), "but SCRAM-SHA-512"),
+        (sasl_ssl, over_tls(login("PLAIN", "plain.PlainLoginModule", "alice", "x")), "it supports SCRAM-SHA-512"),
     ] {
         let found = run(&["doctor", "-b"], port, &properties, &[]);
         let step = found.out.lines().find(|line| line.starts_with("FAIL")).unwrap_or_default();
@@ -212,7 +217,7 @@ fn every_way_to_secure_a_listener_works_and_what_fails_is_named() {
 }
 
 #[test]
-fn a_permission_that_is_missing_is_named() {
+fn a_missing_permission_is_named() {
     let sasl = free_port();
     let listeners = format!("PLAINTEXT://127.0.0.1:{{port}},SASL_PLAINTEXT://127.0.0.1:{sasl}");
     let lines = [
@@ -228,7 +233,7 @@ fn a_permission_that_is_missing_is_named() {
     ];
     let lines: Vec<&str> = lines.iter().map(String::as_str).collect();
     let directory = tempfile::tempdir().unwrap();
-    let Some(kafka) = ApacheKafka::start_with("a_permission_that_is_missing_is_named", directory, &lines, &[]) else {
+    let Some(kafka) = ApacheKafka::start_with("a_missing_permission_is_named", directory, &lines, &[]) else {
         return;
     };
     let admin = |words: &str| {
@@ -240,7 +245,7 @@ fn a_permission_that_is_missing_is_named() {
         let words: Vec<&str> = "doctor".split(' ').chain(words.split_whitespace()).chain(["-b"]).collect();
         run(&words, sasl, &alice, &[])
     };
-    // The brokers hear of a new entry a moment after it is made.
+    // Brokers apply a new ACL after a short delay.
     let says = |words: &str, is_so: &dyn Fn(&Ran) -> bool| {
         let mut last = None;
         let said = wait_until(|| is_so(last.insert(doctor(words))));
@@ -256,13 +261,13 @@ fn a_permission_that_is_missing_is_named() {
     };
     admin("topics create clicks");
 
-    // Who sees nothing gets through to the brokers, and is told what is missing there.
+    // A principal without any ACLs can still connect, and `doctor` lists the missing permissions.
     let blind = doctor("");
     assert_eq!(blind.code, 0, "{}{}", blind.out, blind.err);
     assert!(blind.out.contains("WARN  list-topics") && blind.out.contains("lacks Create, "), "{}", blind.out);
     lacks("--topic clicks", "Describe, Read on topic clicks");
     admin("acls add --topic clicks --allow User:alice --operation describe");
-    says("", &|ran| ran.out.contains("1 topics are visible, 0 may be read, 0 may be written"));
+    says("", &|ran| ran.out.contains("1 topic visible, 0 readable, 0 writable"));
     lacks("--topic clicks", "Read on topic clicks");
     admin("acls add --topic clicks --allow User:alice --operation read");
     says("--topic clicks", &|ran| ran.code == 0);

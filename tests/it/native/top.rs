@@ -1,4 +1,4 @@
-//! `logbus top` as a person uses it: in a terminal, on a cluster in trouble, with every act; and what it kept of that.
+//! `logbus top` in a terminal: incidents, every action, and recording and replay.
 
 use std::process::{Command, Stdio};
 
@@ -8,7 +8,10 @@ use crate::support::harness::{feed, logbus, ran, signal_term, wait_for_exit, wai
 use crate::support::local_cluster::LocalCluster;
 use crate::support::terminal::Terminal;
 
-/// A cluster whose replicas have somewhere to go, and whose leaders stay where they fell.
+/// The status line when all partitions are in sync, with and without other findings.
+const ALL_IN_SYNC: &[&str] = &["✓ Healthy: all ", "✓ all "];
+
+/// Starts a cluster with spare brokers for reassignments and without automatic leader rebalancing.
 fn cluster() -> LocalCluster {
     let settings = [
         "auto.leader.rebalance.enable=false",
@@ -28,7 +31,7 @@ fn produce(cluster: &LocalCluster, topic: &str, lines: &str) {
     assert_eq!(sent.code, 0, "{}", sent.err);
 }
 
-/// Puts the cursor on a row of a tab.
+/// Moves the cursor to a row of a tab.
 fn choose(top: &Terminal, tab: &str, row: &str) {
     top.types(tab);
     let name = row.trim();
@@ -39,27 +42,27 @@ fn choose(top: &Terminal, tab: &str, row: &str) {
     top.shows(&format!("▸{row}"));
 }
 
-/// Has an act looked up, reads what it would do, and does it with `yes`. Where the controller or a coordinator has just
-/// changed it is refused, and a person tries again.
+/// Previews an action, checks the preview, and confirms it with the `yes` keys. Retries as a user would, because an
+/// action can fail right after the controller or a coordinator has changed.
 fn act(top: &Terminal, key: &str, would: &str, yes: &[&str], did: &str) {
     let has_closed = || {
         top.press("Enter");
-        wait_until(|| !top.text().contains("any key closes"))
+        wait_until(|| !top.text().contains("press any key to close"))
     };
     let is_done = wait_until(|| {
         top.types("a");
-        top.shows("─ Act ─");
+        top.shows("─ Actions ─");
         top.types(key);
-        if !top.shows_one_of(&[would, "any key closes"]).contains(would) {
+        if !top.shows_one_of(&[would, "press any key to close"]).contains(would) {
             assert!(has_closed());
             return false;
         }
-        top.shows("the same: logbus ");
+        top.shows("command: logbus ");
         yes.iter().for_each(|key| top.press(key));
-        if top.shows_one_of(&[did, "any key closes"]).contains("any key closes") {
+        if top.shows_one_of(&[did, "press any key to close"]).contains("press any key to close") {
             assert!(has_closed());
         }
-        // What came of it stands in the last line.
+        // The result appears in the last line.
         let mut news = String::new();
         let is_told = wait_until(|| {
             news = top.text().trim_end().lines().last().unwrap_or_default().to_owned();
@@ -72,37 +75,37 @@ fn act(top: &Terminal, key: &str, would: &str, yes: &[&str], did: &str) {
 }
 
 #[test]
-fn a_person_sees_an_incident_as_it_happens_and_acts_on_it() {
+fn top_shows_a_live_incident_and_runs_every_action() {
     let cluster = cluster();
     let files = tempfile::tempdir().unwrap();
     let (film, undo) = (files.path().join("incident.jsonl.zst"), files.path().join("undo"));
     let film = film.to_str().unwrap();
     let args = ["top", "--record", film, "-b", cluster.bootstrap()];
     let Some(top) = Terminal::run("top in a terminal", &args, &undo) else { return };
-    top.shows("✓ all ");
+    top.shows_one_of(ALL_IN_SYNC);
     top.shows("● rec");
 
-    // A broker dies, and comes back.
+    // A broker is killed and restarted.
     cluster.done("kill 3");
     top.shows("broker 3 is fenced since");
     cluster.done("start");
-    top.shows("✓ all ");
+    top.shows_one_of(ALL_IN_SYNC);
     top.types("8");
     top.shows("broker 3 joined");
 
-    // Another one hangs: the cluster may have noticed before we look.
+    // Another broker hangs. The controller may fence it before top's next poll.
     cluster.done("pause 2");
     top.types("1");
-    top.shows_one_of(&["broker 2 does not answer since", "broker 2 is fenced since"]);
+    top.shows_one_of(&["broker 2 is unreachable since", "broker 2 is fenced since"]);
     cluster.done("resume 2");
-    top.shows("✓ all ");
+    top.shows_one_of(ALL_IN_SYNC);
 
-    // A consumer comes and goes.
+    // A consumer joins and leaves.
     let mut consumer =
         logbus(["consume", "orders", "--group", "billing", "--from-beginning", "-b", cluster.bootstrap()]);
     let mut consumer = consumer.stdout(Stdio::null()).stderr(Stdio::null()).spawn().unwrap();
     top.types("4");
-    // Of a member that comes and goes between two of its looks it knows nothing.
+    // top misses a member that joins and leaves between two polls, so wait until it shows this one.
     let has_member = |row: &str| row.contains("billing") && row.contains(" Stable ");
     assert!(wait_until(|| top.text().lines().any(has_member)), "{}", top.text());
     assert!(wait_until(|| cluster.tool("groups describe billing").out.contains("500")), "nothing is committed");
@@ -111,15 +114,15 @@ fn a_person_sees_an_incident_as_it_happens_and_acts_on_it() {
     top.types("8");
     top.shows("group billing: 1 → 0 members");
 
-    // Every act: leaders fell from broker 3 and stayed away.
+    // Run every action. Broker 3 lost its leaderships and has not regained them.
     choose(&top, "2", "clicks");
-    act(&top, "e", "would get a new leader", &["y"], "have a new leader");
+    act(&top, "e", "would get a new leader", &["y"], "elected a new leader");
     choose(&top, "4", "billing");
-    act(&top, "f", "would replay 500 records", &["y"], "moved group billing: replay");
-    assert!(undo.read_dir().unwrap().count() > 0, "the way back is kept");
-    act(&top, "d", "would delete billing", &["y"], "deleted group billing");
+    act(&top, "f", "would replay 500 records", &["y"], "reset group billing: replay");
+    assert!(undo.read_dir().unwrap().count() > 0, "an undo file is written");
+    act(&top, "d", "would delete group billing", &["y"], "deleted group billing");
 
-    // A move that takes for ever, as somebody holds replication to a byte a second.
+    // A reassignment that never finishes, because replication is throttled to one byte per second.
     produce(&cluster, "orders", &format!("{}\n", "x".repeat(1000)).repeat(30_000));
     cluster.tool("wait --until in-sync");
     cluster.tool("brokers throttle --rate 1");
@@ -128,11 +131,11 @@ fn a_person_sees_an_incident_as_it_happens_and_acts_on_it() {
     top.types("6");
     top.shows("orders ");
     top.types("g");
-    act(&top, "x", "replicas stay where they were", &["y"], "stopped ");
-    top.shows("nothing is moving");
-    act(&top, "t", "would take the rates off", &["y"], "took the rates off");
+    act(&top, "x", "keep the original replicas", &["y"], "cancelled ");
+    top.shows("no reassignments in progress");
+    act(&top, "t", "would remove throttles from", &["y"], "removed throttles from");
 
-    // Back, step by step.
+    // Drill down, then go back one level at a time.
     choose(&top, "2", "orders");
     top.press("Enter");
     top.shows("─ Topics › orders (1) ─");
@@ -147,49 +150,49 @@ fn a_person_sees_an_incident_as_it_happens_and_acts_on_it() {
     }
     top.shows("▸orders");
 
-    // What cannot be taken back.
+    // An irreversible action requires typing the name.
     top.types("ad");
-    top.shows("would delete orders: 1 partitions");
+    top.shows("would delete topic orders (1 partition, ");
     top.types("order");
     top.press("Enter");
-    top.shows("to do it: order▏");
+    top.shows("to confirm: order▏");
     top.press("Escape");
-    assert!(wait_until(|| !top.text().contains("to do it:")));
+    assert!(wait_until(|| !top.text().contains("to confirm:")));
     act(
         &top,
         "d",
-        "would delete orders: 1 partitions",
+        "would delete topic orders (1 partition, ",
         &["o", "r", "d", "e", "r", "s", "Enter"],
         "deleted topic orders",
     );
 
     top.types("q");
-    // It leaves the recording whole.
+    // Quitting finishes the recording.
     let is_whole = || {
         let shown = ran(logbus(["top", "--replay", film, "--once"]).output().unwrap());
-        shown.code == 0 && !shown.out.contains("cut off")
+        shown.code == 0 && !shown.out.contains("truncated")
     };
     assert!(wait_until(is_whole), "{}", top.text());
     drop(top);
     replayed(film, &undo);
 }
 
-/// What was recorded is shown again, without the cluster.
+/// Checks that the recording replays without the cluster.
 fn replayed(film: &str, undo: &std::path::Path) {
     let json = ran(logbus(["top", "--replay", film, "--once", "-o", "json"]).output().unwrap());
     assert_eq!(json.code, 0, "{}", json.err);
     let told: Value = serde_json::from_str(&json.out).unwrap();
     let events = told["data"]["events"].to_string();
-    for words in ["broker 3 is fenced", "group billing: 1 → 0 members", "from here: deleted topic orders"] {
+    for words in ["broker 3 is fenced", "group billing: 1 → 0 members", "from top: deleted topic orders"] {
         assert!(events.contains(words), "{words}: {events}");
     }
     let Some(top) = Terminal::run("top in a terminal", &["top", "--replay", film], undo) else { return };
     top.shows("replay ×1 ");
     top.types(" ");
-    top.shows("stopped at ");
+    top.shows("paused at ");
     top.types("8/3 is fenced");
     top.press("Enter");
-    // From event to event until the broker has died.
+    // Step through the events until the broker is fenced.
     let is_there = || {
         top.types("n");
         top.text().contains("broker 3 is fenced")
@@ -201,7 +204,7 @@ fn replayed(film: &str, undo: &std::path::Path) {
 }
 
 #[test]
-fn a_recording_needs_no_terminal_and_ends_in_order() {
+fn recording_needs_no_terminal_and_finishes_cleanly() {
     let broker = crate::support::harness::Broker::start();
     let files = tempfile::tempdir().unwrap();
     let film = files.path().join("night");
@@ -216,20 +219,20 @@ fn a_recording_needs_no_terminal_and_ends_in_order() {
         command.arg(&film).args(more);
         command
     };
-    // It can be looked at while it is written, and says that it has no end.
+    // A recording can be replayed while it is being written, and is then reported as truncated.
     let mut shown = String::new();
     let is_kept = wait_until(|| {
         shown = ran(replay(&["-s", "brokers"]).output().unwrap()).out;
         shown.contains(&broker.bootstrap())
     });
-    assert!(is_kept && shown.contains("the recording is cut off or damaged after "), "{shown}");
+    assert!(is_kept && shown.contains("the recording is truncated or damaged after "), "{shown}");
     signal_term(recorder.id());
     assert!(wait_for_exit(&mut recorder).is_some_and(|status| status.success()));
     let shown = ran(replay(&[]).output().unwrap());
-    assert!(shown.code == 0 && !shown.out.contains("cut off"), "{}{}", shown.out, shown.err);
+    assert!(shown.code == 0 && !shown.out.contains("truncated"), "{}{}", shown.out, shown.err);
 
     let again = ran(record().output().unwrap());
-    assert!(again.code == 1 && again.err.contains("a recording is never written over another"), "{}", again.err);
+    assert!(again.code == 1 && again.err.contains("recordings are never overwritten"), "{}", again.err);
     let beyond = ran(replay(&["--at", "1999-01-01"]).output().unwrap());
-    assert!(beyond.code == 2 && beyond.err.contains("the recording goes from "), "{}", beyond.err);
+    assert!(beyond.code == 2 && beyond.err.contains("the recording covers "), "{}", beyond.err);
 }

@@ -1,5 +1,6 @@
-//! Transactions on an Apache Kafka, by both protocols (KIP-890): committed by our producer, left open by one that was
-//! killed, hanging because their coordinator never heard of them; found and ended.
+//! Transactions on Apache Kafka with both protocol versions (KIP-890): committed by the logbus producer, left open by a
+//! killed producer, and hanging because the coordinator never knew of them. The commands must find and abort the last
+//! two kinds.
 
 use std::process::Stdio;
 
@@ -20,7 +21,7 @@ fn run(kafka: &ApacheKafka, words: &str) -> String {
     ran.out
 }
 
-/// The transactions in the files of the topic's partitions.
+/// Returns the transactions in the topic's log files.
 fn in_files(kafka: &ApacheKafka) -> Vec<Value> {
     let told = run(kafka, &format!("dump-log {}/txn-* --summary transactions -o json", kafka.data().display()));
     serde_json::from_str::<Value>(&told).unwrap()["data"].as_array().unwrap().clone()
@@ -31,7 +32,8 @@ fn count(all: &[Value], state: &str) -> (usize, u64) {
     (of.len(), of.iter().filter_map(|t| t["records"].as_u64()).sum())
 }
 
-/// Writes to a transaction as producers did before leaders asked the coordinator: it never hears of it.
+/// Writes a transactional batch without AddPartitionsToTxn, as was possible before leaders verified transactions. The
+/// coordinator never learns of it.
 fn leave_hanging(kafka: &ApacheKafka) {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
     runtime.block_on(async {
@@ -70,7 +72,7 @@ fn leave_hanging(kafka: &ApacheKafka) {
 }
 
 #[test]
-fn transactions_are_committed_left_open_found_and_ended() {
+fn transactions_are_committed_left_open_found_and_aborted() {
     let directory = tempfile::tempdir().unwrap();
     let more = ["transaction.partition.verification.enable=false"];
     let Some(kafka) = ApacheKafka::start_in("transactional producer", directory, &more) else { return };
@@ -98,7 +100,7 @@ fn transactions_are_committed_left_open_found_and_ended() {
         assert_eq!(count(&in_files(&kafka), "open").0, 0);
     }
 
-    // A producer that is gone, whose transaction the coordinator would keep for long.
+    // A killed producer, whose transaction the coordinator would keep open for a long time.
     let slow =
         format!("{perf} --num-records 1000 --throughput 20 --transactional-id gone --transaction-duration-ms 600000");
     let slow = slow.replace("@B", &kafka.bootstrap());
@@ -112,7 +114,10 @@ fn transactions_are_committed_left_open_found_and_ended() {
     child.kill().unwrap();
     child.wait().unwrap();
     let nothing = run(&kafka, "transactions find-hanging --older-than 0s");
-    assert_eq!(nothing, "No transaction hangs in 52 partitions.\n".replace("52", nothing.split(' ').nth(4).unwrap()));
+    assert_eq!(
+        nothing,
+        "No hanging transactions found in 52 partitions.\n".replace("52", nothing.split(' ').nth(5).unwrap())
+    );
     run(&kafka, "transactions abort --transactional-id gone --yes");
     assert!(wait_until(|| matches!(state().as_deref(), Some("CompleteAbort" | "Empty"))), "{:?}", state());
 
@@ -125,7 +130,7 @@ fn transactions_are_committed_left_open_found_and_ended() {
         format!("kafka-transactions --bootstrap-server @B abort --topic txn --partition 1 --start-offset {start}");
     run(&kafka, &abort);
     let nothing = run(&kafka, "transactions find-hanging --topic txn --older-than 0s");
-    assert_eq!(nothing, "No transaction hangs in 2 partitions.\n");
+    assert_eq!(nothing, "No hanging transactions found in 2 partitions.\n");
     let last = in_files(&kafka);
     assert_eq!((count(&last, "open").0, count(&last, "aborted").0 >= 2), (0, true), "{last:?}");
 

@@ -65,7 +65,7 @@ fn consumer_lag_gives_only_advice_that_fits_the_cause() {
 }
 
 #[test]
-fn consumer_lag_does_not_call_an_unknown_lag_well() {
+fn consumer_lag_does_not_report_an_unknown_lag_as_healthy() {
     let small = json!([row("g", json!({ "is": "ok" }), &[(18, "ok")])]);
     for (rows, code, expected) in [(small.clone(), 0, 0), (small, 4, 5), (json!([]), 0, 5)] {
         let Some(ran) = dry_run("consumer-lag", &["g"], &[("lag", rows, code)]) else { return };

@@ -1,14 +1,14 @@
 //! A row for every native command.
 
-/// A command as the tests type it.
+/// A command and its test arguments.
 pub(crate) struct Row {
-    /// The words that choose it.
+    /// Subcommand path.
     pub(crate) command: &'static str,
-    /// What it needs beside them.
+    /// Required arguments.
     pub(crate) args: &'static str,
-    /// Whether it speaks to a cluster.
+    /// Whether the command connects to a cluster.
     pub(crate) cluster: bool,
-    /// Words in place of `args` that the cluster, or the disk, refuses; with the beginning of the error.
+    /// Alternatives to `args` that the cluster or the file system rejects, each with the start of its error.
     pub(crate) refused: &'static [(&'static str, &'static str)],
 }
 
@@ -42,7 +42,7 @@ pub(crate) const TABLE: &[Row] = &[
     ),
     row("cluster describe", "", true, &[]),
     row("cluster id", "", true, &[]),
-    row("log-dirs describe", "", true, &[("77", "cannot ask broker 77: ")]),
+    row("log-dirs describe", "", true, &[("77", "broker 77 is fenced or not registered")]),
     row("metrics list", "", false, &[]),
     row("metrics get", "up", false, &[]),
     row("metrics watch", "up", false, &[]),
@@ -57,7 +57,7 @@ pub(crate) const TABLE: &[Row] = &[
         false,
         &[
             ("--metadata-dir /nowhere", "cannot read /nowhere: "),
-            ("--metadata-dir src", "src holds neither segments nor snapshots of a metadata log"),
+            ("--metadata-dir src", "src contains no metadata log segments or snapshots"),
         ],
     ),
     row("cluster status", "", false, &[("--dir /nowhere", "there is no cluster in /nowhere")]),
@@ -68,16 +68,16 @@ pub(crate) const TABLE: &[Row] = &[
         "clicks",
         true,
         &[
-            ("clicks", "cannot create clicks: Topic 'clicks' already exists."),
-            ("other -r 3", "cannot create other: "),
-            ("other -c retention.ms=soon", "cannot create other: "),
+            ("clicks", "cannot create topic clicks: Topic 'clicks' already exists."),
+            ("other -r 3", "cannot create topic other: "),
+            ("other -c retention.ms=soon", "cannot create topic other: "),
         ],
     ),
     row(
         "topics alter",
         "clicks -p 9",
         true,
-        &[("nothing -p 9", "cannot alter nothing: "), ("clicks -p 1", "cannot alter clicks: ")],
+        &[("nothing -p 9", "cannot alter topic nothing: "), ("clicks -p 1", "cannot alter topic clicks: ")],
     ),
     row(
         "partitions reassign plan",
@@ -91,7 +91,7 @@ pub(crate) const TABLE: &[Row] = &[
         true,
         &[
             ("/nowhere/plan.json", "cannot read /nowhere/plan.json: "),
-            ("Cargo.toml", "Cargo.toml is not a plan: "),
+            ("Cargo.toml", "Cargo.toml is not a valid reassignment plan: "),
             ("tests/fixtures/plans/plan.json", "plan: there is no such topic"),
         ],
     ),
@@ -114,13 +114,13 @@ pub(crate) const TABLE: &[Row] = &[
     row("transactions describe", "x", true, &[]),
     row("transactions find-hanging", "", true, &[("--topic nothing", "nothing: ")]),
     row("explain throttle", "clicks", true, &[]),
-    row("explain lso", "", true, &[("nothing", "nothing: "), ("clicks:99", "there is no partition clicks:99")]),
+    row("explain lso", "", true, &[("nothing", "nothing: "), ("clicks:99", "partition clicks:99 does not exist")]),
     row(
         "transactions abort",
         "clicks:0 --start-offset 3",
         true,
         &[
-            ("clicks:0 --start-offset 3 --yes", "clicks-0: no open transaction begins at offset 3"),
+            ("clicks:0 --start-offset 3 --yes", "clicks-0: no open transaction starts at offset 3"),
             ("nothing:0 --start-offset 3", "nothing-0: "),
         ],
     ),
@@ -160,13 +160,16 @@ pub(crate) const TABLE: &[Row] = &[
         "topics delete",
         "clicks --yes",
         true,
-        &[("nothing", "nothing: there is no such topic"), ("nothing --yes", "cannot delete nothing: ")],
+        &[("nothing", "topic nothing does not exist"), ("nothing --yes", "cannot delete topic nothing: ")],
     ),
     row(
         "topics trim",
         "clicks --all",
         true,
-        &[("nothing --all", "nothing: "), ("clicks --all -p 9", "clicks: there is no partition 9: it has 6")],
+        &[
+            ("nothing --all", "nothing: "),
+            ("clicks --all -p 9", "clicks: partition 9 does not exist: the topic has 6 partitions"),
+        ],
     ),
     row(
         "produce",
@@ -174,7 +177,7 @@ pub(crate) const TABLE: &[Row] = &[
         true,
         &[("nothing", "cannot produce to nothing: "), ("clicks -f /nowhere/lines", "cannot open /nowhere/lines: ")],
     ),
-    row("consume", "clicks", true, &[("nothing", "nothing: "), ("clicks -p 9", "clicks: there is no partition 9")]),
+    row("consume", "clicks", true, &[("nothing", "nothing: "), ("clicks -p 9", "clicks: partition 9 does not exist")]),
     row("copy", "clicks other", true, &[("clicks nothing", "nothing: "), ("nothing clicks", "nothing: ")]),
     row("redrive", "clicks", true, &[("nothing", "nothing: ")]),
     row("groups list", "", true, &[]),
@@ -194,10 +197,10 @@ pub(crate) const TABLE: &[Row] = &[
         true,
         &[
             ("/nowhere/offsets.json", "cannot read /nowhere/offsets.json: "),
-            ("Cargo.toml", "Cargo.toml: it holds no offsets of a group: "),
+            ("Cargo.toml", "Cargo.toml: not a group offsets file: "),
         ],
     ),
-    row("groups clone", "readers others", true, &[("nobody others", "group nobody has committed nothing there")]),
+    row("groups clone", "readers others", true, &[("nobody others", "group nobody has no committed offsets to copy")]),
     row(
         "groups delete",
         "readers --yes",
@@ -211,7 +214,7 @@ pub(crate) const TABLE: &[Row] = &[
         &[("nobody --topic clicks --yes", "cannot delete offsets of group nobody: ")],
     ),
     row("lag", "", true, &[("nobody", "cannot describe group nobody: ")]),
-    row("export", "", true, &[("--topic nothing", "nothing: there is no such topic")]),
+    row("export", "", true, &[("--topic nothing", "topic nothing does not exist")]),
     row(
         "plan",
         "-f tests/fixtures/declared/topics.yaml",
@@ -232,21 +235,21 @@ pub(crate) const TABLE: &[Row] = &[
         true,
         &[
             ("--once --replay /nowhere/night", "cannot read /nowhere/night: "),
-            ("--once --replay Cargo.toml", "Cargo.toml is no recording of top"),
+            ("--once --replay Cargo.toml", "Cargo.toml is not a top recording"),
         ],
     ),
     row(
         "offsets get",
         "clicks",
         true,
-        &[("nothing", "nothing: "), ("clicks -p 9", "clicks: there is no partition 9: it has 6")],
+        &[("nothing", "nothing: "), ("clicks -p 9", "clicks: partition 9 does not exist: the topic has 6 partitions")],
     ),
     row(
         "configs describe",
         "--topic clicks",
         true,
         &[
-            ("--topic nothing", "cannot read the settings of topic nothing: "),
+            ("--topic nothing", "cannot describe the configs of topic nothing: "),
             ("--broker 9", "broker 9: no such broker"),
         ],
     ),
@@ -255,8 +258,8 @@ pub(crate) const TABLE: &[Row] = &[
         "--topic clicks retention.ms=1000",
         true,
         &[
-            ("--topic nothing retention.ms=1000", "cannot change the settings of topic nothing: "),
-            ("--topic clicks retention.ms=soon", "cannot change the settings of topic clicks: "),
+            ("--topic nothing retention.ms=1000", "cannot alter the configs of topic nothing: "),
+            ("--topic clicks retention.ms=soon", "cannot alter the configs of topic clicks: "),
             ("--broker 9 log.cleaner.threads=2", "broker 9: no such broker"),
         ],
     ),
@@ -264,7 +267,7 @@ pub(crate) const TABLE: &[Row] = &[
         "configs unset",
         "--topic clicks retention.ms",
         true,
-        &[("--topic nothing retention.ms", "cannot change the settings of topic nothing: ")],
+        &[("--topic nothing retention.ms", "cannot alter the configs of topic nothing: ")],
     ),
     row("quotas list", "", true, &[]),
     row("quotas describe", "--user alice", true, &[]),
@@ -280,10 +283,10 @@ pub(crate) const TABLE: &[Row] = &[
     row("users delete-scram", "alice", true, &[]),
     row("brokers list", "", true, &[]),
     row("brokers api-versions", "", true, &[("9", "no such broker")]),
-    row("brokers describe", "1", true, &[("9", "broker 9 is not registered: the brokers are 1")]),
-    row("brokers log-dirs", "", true, &[("9", "cannot ask broker 9: ")]),
-    row("brokers can-restart", "1", true, &[("9", "cannot judge broker 9: broker 9 is not registered")]),
-    row("partitions elect", "clicks:0", true, &[("nothing", "there is no topic nothing")]),
+    row("brokers describe", "1", true, &[("9", "broker 9 is not registered (registered brokers: 1")]),
+    row("brokers log-dirs", "", true, &[("9", "broker 9 is fenced or not registered")]),
+    row("brokers can-restart", "1", true, &[("9", "cannot check broker 9: broker 9 is not registered")]),
+    row("partitions elect", "clicks:0", true, &[("nothing", "topic nothing does not exist")]),
     row("report stale", "", true, &[("--script /nowhere/x.sh", "cannot write /nowhere/x.sh: ")]),
     row("report capacity", "", true, &[("nothing", "nothing: ")]),
     row("topics skew", "clicks", true, &[("nothing", "nothing: ")]),
@@ -295,7 +298,7 @@ pub(crate) const TABLE: &[Row] = &[
         false,
         &[("--config /nowhere/server.properties", "cannot read /nowhere/server.properties: ")],
     ),
-    row("quorum remove", "9", true, &[("9", "controller 9 is not a voter: the voters are 1")]),
+    row("quorum remove", "9", true, &[("9", "controller 9 is not a voter (current voters: 1")]),
     row("features describe", "", true, &[]),
     row("features upgrade", "group.version=1", true, &[]),
     row("features downgrade", "group.version=0", true, &[]),
@@ -313,8 +316,8 @@ pub(crate) const TABLE: &[Row] = &[
         "tests/golden/dump-log/txn-0/00000000000000000000.log",
         false,
         &[
-            ("/nowhere/00000000000000000000.log", "/nowhere/00000000000000000000.log: there is no such file"),
-            ("src", "src: there is no segment in this directory"),
+            ("/nowhere/00000000000000000000.log", "/nowhere/00000000000000000000.log: no such file"),
+            ("src", "src: no log segments in this directory"),
         ],
     ),
     row("storage random-uuid", "", false, &[]),
@@ -333,7 +336,7 @@ pub(crate) const TABLE: &[Row] = &[
     row("bench latency", "clicks", true, &[("nothing", "nothing: ")]),
     row("bench connections", "1 --hold 0s", true, &[]),
     row("bench partitions", "1 --hold 0s", true, &[("1 --replication-factor 9 --prefix x", "x0: ")]),
-    row("bench floor", "--bytes 1MiB", false, &[("--dir /nowhere", "cannot measure in /nowhere: ")]),
+    row("bench floor", "--bytes 1MiB", false, &[("--dir /nowhere", "cannot run the benchmark in /nowhere: ")]),
     row("bench null-broker", "", false, &[("--listener nowhere", "cannot listen on nowhere: ")]),
     row(
         "sim check",
@@ -351,12 +354,12 @@ pub(crate) const TABLE: &[Row] = &[
         "profiles create",
         "prod",
         false,
-        &[("prod -b a:9092", "cannot write "), (".prod -b a:9092", "`.prod` is no name of a profile: ")],
+        &[("prod -b a:9092", "cannot write "), (".prod -b a:9092", "invalid profile name `.prod`: ")],
     ),
-    row("profiles use", "prod", false, &[("prod", "there is no profile prod")]),
+    row("profiles use", "prod", false, &[("prod", "profile prod does not exist")]),
     row("profiles list", "", false, &[]),
-    row("profiles show", "prod", false, &[("prod", "there is no profile prod"), ("", "no profile is in use")]),
-    row("profiles delete", "prod", false, &[("prod", "there is no profile prod")]),
+    row("profiles show", "prod", false, &[("prod", "profile prod does not exist"), ("", "no profile is in use")]),
+    row("profiles delete", "prod", false, &[("prod", "profile prod does not exist")]),
     row(
         "profiles import",
         "prod.properties",
