@@ -147,8 +147,8 @@ fn deleting_a_busy_topic_warns_and_detects_its_recreation() {
     let warning = "warning: topic busy is still being written to: ";
     assert!(shown.code == 0 && shown.err.starts_with(warning), "{}", shown.err);
     assert!(is_back && deleted.out == "deleted topic busy\n", "{}", deleted.err);
-    let back = "error: topic busy was recreated by a client that still uses it, with 1 partition and replication factor 1; \
-         it had ";
+    let back = "error: topic busy was recreated by a client that still uses it, with 1 partition and \
+         replication factor 1; it had ";
     assert!(deleted.err.contains(warning) && deleted.err.contains(back), "{}", deleted.err);
 }
 
