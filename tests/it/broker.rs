@@ -1,4 +1,4 @@
-//! One broker: what its clients are given, and what it bears.
+//! Tests of a single broker: client-visible behavior, limits and invalid input.
 
 mod bombs;
 mod clients;

@@ -1,4 +1,4 @@
-//! The tools under Kafka's names; `scripts/parity` has them beside Kafka's own.
+//! Tests of the Kafka-named tools. `scripts/parity` compares them with Kafka's own tools.
 
 mod dump_log;
 mod json;

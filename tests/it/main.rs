@@ -1,7 +1,8 @@
-//! The integration tests: one binary, a module a subject. What a test needs and the machine lacks (kcat, Python
-//! clients, Apache Kafka's jars) is skipped with a line on stderr; `scripts/setup-test-env` installs it.
+//! Integration tests: one binary, with one module per subject. A test whose dependency is missing (kcat, Python
+//! clients, Apache Kafka's jars) is skipped with a message on stderr. `scripts/setup-test-env` installs the
+//! dependencies.
 
-// A test may end in a panic; and the harness offers more than the tests of one day use.
+// Tests may panic, and some helpers of the harness are not used by any current test.
 #![allow(clippy::unwrap_used, dead_code)]
 
 mod broker;

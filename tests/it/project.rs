@@ -1,4 +1,4 @@
-//! What the project says of itself: its documents, examples, runbooks, and the order of its rooms.
+//! Checks of the project itself: its docs, examples, runbooks and crate layering.
 
 mod completion;
 mod docs;

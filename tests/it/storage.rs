@@ -1,4 +1,4 @@
-//! What lies on disks: written, lost, damaged, full, and opened by others.
+//! Storage tests: durability, lost and full disks, corruption, and compatibility with Apache Kafka's files.
 
 mod compaction;
 mod crash;

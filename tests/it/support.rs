@@ -1,4 +1,4 @@
-//! What tests stand on: processes to ask, and ways to ask them.
+//! Test support: server processes and the clients that send requests to them.
 
 pub mod apache_kafka;
 pub mod browser;

@@ -1,4 +1,5 @@
-//! Compression bombs: batches of less than a megabyte that would be gigabytes, sent where the broker must look inside.
+//! Compression bombs: batches under 1 MB that expand to gigabytes, sent to topics for which the broker must decompress
+//! them.
 
 use std::io::Write as _;
 
@@ -10,12 +11,12 @@ use crate::support::harness::Broker;
 use crate::support::talk::{Talk, code};
 
 const MIB: usize = 1 << 20;
-/// What a bomb may cost beyond its own bytes.
+/// Maximum memory that a bomb may use in addition to its own size.
 const BOUND: usize = 64 * MIB;
 
-/// The front of a record with a key and a value of so many bytes; zeros may follow without end.
+/// Encodes the start of a record with a key and a value of `value_len` bytes. Any number of zeros may follow.
 fn record_front(value_len: u32) -> Vec<u8> {
-    // Attributes, timestamp and offset deltas, a key of one byte; the value's length; no headers.
+    // Attributes, timestamp and offset deltas, a one-byte key, the value length, and no headers.
     let mut body = vec![0, 0, 0, 2, b'k'];
     varint(&mut body, value_len);
     let mut front = Vec::new();
@@ -24,7 +25,7 @@ fn record_front(value_len: u32) -> Vec<u8> {
     front
 }
 
-/// A zigzag varint of a number that is not negative.
+/// Appends a non-negative number as a zigzag varint.
 fn varint(out: &mut Vec<u8>, n: u32) {
     let mut n = u64::from(n) << 1;
     while n >= 0x80 {
@@ -34,7 +35,7 @@ fn varint(out: &mut Vec<u8>, n: u32) {
     out.push(n as u8);
 }
 
-/// A batch that claims one record, around a body that is compressed already.
+/// Wraps an already compressed body in a batch whose header declares one record.
 fn batch(codec: Codec, body: &[u8]) -> Vec<u8> {
     let mut header = BatchHeader {
         base_offset: Offset::ZERO,
@@ -57,8 +58,8 @@ fn batch(codec: Codec, body: &[u8]) -> Vec<u8> {
     bytes
 }
 
-/// Gzip of a front and so many MiB of zeros: a member a MiB, which the format allows to be joined, so that one is
-/// compressed and the others are copies.
+/// Compresses a prefix and `mib` MiB of zeros with gzip. The format allows concatenated members, so one 1 MiB member is
+/// compressed and then repeated.
 fn gzip(front: &[u8], mib: usize) -> Vec<u8> {
     let member = |bytes: &[u8]| {
         let mut encoder = flate2::write::GzEncoder::new(Vec::new(), flate2::Compression::best());
@@ -69,8 +70,8 @@ fn gzip(front: &[u8], mib: usize) -> Vec<u8> {
     [member(front), zeros.repeat(mib)].concat()
 }
 
-/// One zstd frame of a front and so many MiB of zeros, by hand: a run of 128 KiB takes four bytes. It asks for the
-/// largest window that decoders grant unasked, 128 MiB.
+/// Hand-encodes one zstd frame with a prefix and `mib` MiB of zeros. A run of 128 KiB takes four bytes. The frame
+/// requests a 128 MiB window, the largest that decoders accept by default.
 fn zstd(front: &[u8], mib: usize) -> Vec<u8> {
     let block = |last: bool, kind: u32, size: usize| (u32::from(last) | kind << 1 | (size as u32) << 3).to_le_bytes();
     let mut frame = vec![0x28, 0xb5, 0x2f, 0xfd, 0x00, 17 << 3];
@@ -84,7 +85,7 @@ fn zstd(front: &[u8], mib: usize) -> Vec<u8> {
     frame
 }
 
-/// An lz4 frame with the largest blocks.
+/// Encodes an lz4 frame with the largest block size.
 fn lz4(front: &[u8], mib: usize) -> Vec<u8> {
     use lz4_flex::frame::{BlockMode, BlockSize, FrameEncoder, FrameInfo};
     let info = FrameInfo::new().block_size(BlockSize::Max4MB).block_mode(BlockMode::Independent);
@@ -95,7 +96,7 @@ fn lz4(front: &[u8], mib: usize) -> Vec<u8> {
     encoder.finish().unwrap()
 }
 
-/// Snappy in xerial's framing, in blocks of a MiB.
+/// Encodes Snappy with xerial framing, in 1 MiB blocks.
 fn snappy(front: &[u8], mib: usize) -> Vec<u8> {
     let block = |bytes: &[u8]| {
         let packed = snap::raw::Encoder::new().compress_vec(bytes).unwrap();
@@ -105,23 +106,23 @@ fn snappy(front: &[u8], mib: usize) -> Vec<u8> {
     [header, block(front), block(&vec![0; MIB]).repeat(mib)].concat()
 }
 
-/// Peak resident memory of a process since [`forget_peak`], in bytes.
+/// Returns the peak resident memory of a process since [`reset_peak`], in bytes.
 fn peak(pid: u32) -> usize {
     let status = std::fs::read_to_string(format!("/proc/{pid}/status")).unwrap();
     let line = status.lines().find(|line| line.starts_with("VmHWM:")).unwrap();
     line.split_ascii_whitespace().nth(1).unwrap().parse::<usize>().unwrap() * 1024
 }
 
-/// Sets the peak to what the process holds now (proc(5), clear_refs).
+/// Resets the peak to the current resident size (proc(5), clear_refs).
 fn forget_peak(pid: u32) {
     std::fs::write(format!("/proc/{pid}/clear_refs"), "5").unwrap();
 }
 
-/// A broker with topics where it must look inside, and one where it need not.
+/// Starts a broker with topics that require decompression and one that does not.
 fn broker() -> (Broker, Talk) {
     let broker = Broker::start();
     let talk = Talk::with(&broker.bootstrap());
-    // Snappy gains a factor of 21 at most, so its bomb needs more bytes than a batch has by default.
+    // Snappy compresses by a factor of 21 at most, so its bomb exceeds the default maximum batch size.
     talk.create("compacted", 1, &["cleanup.policy=compact", "max.message.bytes=8388608"]);
     talk.create("recoded", 1, &["compression.type=uncompressed", "max.message.bytes=8388608"]);
     talk.create("recoded-small", 1, &["compression.type=zstd", "max.message.bytes=8388608"]);
@@ -129,7 +130,7 @@ fn broker() -> (Broker, Talk) {
     (broker, talk)
 }
 
-/// Sends a batch; gives the answer, and fails if the broker took more memory for it than it may.
+/// Produces a batch and returns the error code. Fails if the broker's memory grew by more than the limit.
 fn throw(broker: &Broker, talk: &Talk, topic: &str, what: &str, batch: &[u8]) -> ErrorCode {
     forget_peak(broker.pid());
     let before = peak(broker.pid());
@@ -141,7 +142,7 @@ fn throw(broker: &Broker, talk: &Talk, topic: &str, what: &str, batch: &[u8]) ->
 }
 
 #[test]
-fn bombs_of_every_codec_are_refused_within_64_mib() {
+fn bombs_of_every_codec_are_rejected_within_64_mib() {
     let (broker, talk) = broker();
     let front = record_front(i32::MAX as u32 / 2);
     for (codec, mib, body) in [
@@ -152,7 +153,7 @@ fn bombs_of_every_codec_are_refused_within_64_mib() {
     ] {
         let batch = batch(codec, &body);
         assert!(batch.len() < if codec == Codec::Snappy { 8 * MIB } else { MIB }, "{codec:?}: {}", batch.len());
-        // A topic that stores the bomb's own codec has no need to look inside.
+        // A topic that stores the batch's own codec does not decompress it.
         let looks_inside = |topic: &&str| *topic != "recoded-small" || codec != Codec::Zstd;
         for topic in ["compacted", "recoded", "recoded-small"].into_iter().filter(looks_inside) {
             let what = format!("{mib} MiB of {}", codec.name());
@@ -163,10 +164,10 @@ fn bombs_of_every_codec_are_refused_within_64_mib() {
 }
 
 #[test]
-fn what_stays_just_under_the_limit_is_held_once_and_no_more() {
+fn batch_just_under_the_limit_is_held_in_memory_only_once() {
     let (broker, talk) = broker();
     let mut front = record_front(44 * MIB as u32);
-    // One zero more than the value: it says that there are no headers.
+    // One extra zero after the value encodes the header count.
     front.push(0);
     for (codec, body) in [
         (Codec::Gzip, gzip(&front, 44)),
@@ -185,7 +186,7 @@ fn what_stays_just_under_the_limit_is_held_once_and_no_more() {
 }
 
 #[test]
-fn a_bomb_inside_a_value_is_a_value() {
+fn bomb_inside_a_record_value_is_not_decompressed() {
     let (broker, talk) = broker();
     let bomb = zstd(&record_front(i32::MAX as u32 / 2), 10 << 10);
     let mut record = record_front(bomb.len() as u32);
@@ -198,10 +199,10 @@ fn a_bomb_inside_a_value_is_a_value() {
 }
 
 #[test]
-fn a_bomb_in_an_old_wrapper_message_is_refused_unread() {
+fn bomb_in_a_legacy_wrapper_message_is_rejected_without_decompression() {
     let (broker, talk) = broker();
     let bomb = gzip(&[], 900);
-    // A message of format v1: offset, size, checksum, magic, attributes (gzip), timestamp, no key, the wrapped set.
+    // A v1 message: offset, size, checksum, magic, attributes (gzip), timestamp, null key, and the wrapped message set.
     let mut message = vec![0; 8];
     message.extend_from_slice(&(22 + bomb.len() as i32).to_be_bytes());
     message.extend_from_slice(&[0, 0, 0, 0, 1, 1, 0, 0, 0, 0, 0, 0, 0, 0, 0xff, 0xff, 0xff, 0xff]);

@@ -1,7 +1,7 @@
-//! Other people's clients against a broker: real records through each of them, in and out.
+//! Produces and consumes real records with third-party clients.
 //!
-//! `LOGBUS_FLIGHTS` says how many flights go through (20,000 unless told), and `LOGBUS_CLIENTS_ON=apache-kafka` runs the
-//! same tests on Apache Kafka: what fails there too is a wrong test.
+//! `LOGBUS_FLIGHTS` sets the number of flight records (default 20,000). `LOGBUS_CLIENTS_ON=apache-kafka` runs the same
+//! tests against Apache Kafka: a test that also fails there is wrong.
 
 use std::collections::HashMap;
 use std::fs::File;
@@ -49,7 +49,7 @@ impl Cluster {
     }
 }
 
-/// The clients that this machine has.
+/// The clients installed on this machine.
 struct Clients {
     kcat: bool,
     python: Option<PathBuf>,
@@ -87,7 +87,7 @@ impl Clients {
         let mut command = match client {
             "kcat" => {
                 let mut kcat = Command::new("kcat");
-                // librdkafka's own default is another hash than the Java client's.
+                // librdkafka's default partitioner uses a different hash than the Java client.
                 kcat.args(["-P", "-b", bootstrap, "-t", topic, "-K", "\t", "-X", "partitioner=murmur2_random", "-l"]);
                 kcat.arg(lines);
                 kcat
@@ -107,19 +107,19 @@ impl Clients {
                     topic,
                 ]);
                 tool.args(["--reader-property", "parse.key=true", "--reader-property", "key.separator=\t"]);
-                tool.stdin(File::open(lines).expect("the file is ours"));
+                tool.stdin(File::open(lines).expect("the file is readable"));
                 tool
             }
             _ => {
                 let mut tool = logbus(["produce", topic, "-b", bootstrap, "--key-separator", "\t"]);
-                tool.stdin(File::open(lines).expect("the file is ours"));
+                tool.stdin(File::open(lines).expect("the file is readable"));
                 tool
             }
         };
         run(client, &mut command, Stdio::null());
     }
 
-    /// Consumes so many records of the topics in a group, commits, and gives them back as read.
+    /// Consumes `count` records from the topics in a group, commits, and returns the records in the order read.
     fn consume(&self, client: &str, bootstrap: &str, group: &str, topics: &[String], count: usize) -> Vec<Record> {
         let number = count.to_string();
         let mut command = match client {
@@ -154,8 +154,8 @@ impl Clients {
             _ => return consume_with_logbus(bootstrap, group, topics, count / topics.len()),
         };
         let output = tempfile::NamedTempFile::new().expect("a temporary file");
-        run(client, &mut command, Stdio::from(output.reopen().expect("the file is ours")));
-        let lines = BufReader::new(output.reopen().expect("the file is ours")).lines();
+        run(client, &mut command, Stdio::from(output.reopen().expect("the file is readable")));
+        let lines = BufReader::new(output.reopen().expect("the file is readable")).lines();
         lines.map(|line| Record::read(client, &line.expect("text"))).collect()
     }
 
@@ -186,7 +186,7 @@ fn consume_with_logbus(bootstrap: &str, group: &str, topics: &[String], of_each:
     read
 }
 
-/// Python with the clients; `None`, and a line on stderr, when they are not installed.
+/// Returns the Python interpreter that has the clients, or prints a skip message and returns `None`.
 fn python(test: &str) -> Option<PathBuf> {
     let venv = repository().join(".cache/venv");
     if !venv.join("wanted").exists() {
@@ -198,7 +198,7 @@ fn python(test: &str) -> Option<PathBuf> {
 
 /// One record as a consumer printed it.
 struct Record {
-    /// `None` where the client does not say.
+    /// `None` if the client does not print the topic.
     topic: Option<String>,
     /// `partition<TAB>key<TAB>value`.
     text: String,
@@ -221,7 +221,7 @@ fn run(client: &str, command: &mut Command, stdout: Stdio) {
     assert!(output.status.success(), "{client}: {}\n{command:?}\n{said}", output.status);
 }
 
-/// The first flights of the data set, as `key<TAB>value` lines.
+/// Returns a file with the first `count` flights of the data set, as `key<TAB>value` lines.
 fn flights(python: &Path, count: usize) -> PathBuf {
     let path = repository().join(format!(".cache/flights-{count}.tsv"));
     if !path.exists() {
@@ -229,7 +229,7 @@ fn flights(python: &Path, count: usize) -> PathBuf {
         let mut script = Command::new(python);
         script.arg(repository().join("tests/clients/flights.py")).arg(count.to_string()).arg(half_written.path());
         run("flights.py", &mut script, Stdio::null());
-        half_written.persist(&path).expect("the same folder");
+        half_written.persist(&path).expect("a rename within one directory");
     }
     path
 }
@@ -244,9 +244,9 @@ fn hash(text: &str) -> u64 {
     hasher.finish()
 }
 
-/// Each line with the partition where the Java client puts its key.
+/// Prefixes each line with the partition that the Java client chooses for its key.
 fn expected(lines: &Path) -> Vec<String> {
-    let lines = BufReader::new(File::open(lines).expect("the file is ours")).lines();
+    let lines = BufReader::new(File::open(lines).expect("the file is readable")).lines();
     lines
         .map(|line| {
             let line = line.expect("text");
@@ -256,7 +256,7 @@ fn expected(lines: &Path) -> Vec<String> {
         .collect()
 }
 
-/// The same multiset of records, each in its partition, and the rows of one topic's partition in the order of sending.
+/// Asserts that exactly the expected records were read, each from its expected partition and in send order within it.
 fn check(client: &str, read: &[Record], expected: &[String], copies: i64) {
     let mut balance: HashMap<u64, i64> = HashMap::with_capacity(expected.len());
     for line in expected {
@@ -271,7 +271,7 @@ fn check(client: &str, read: &[Record], expected: &[String], copies: i64) {
     let odd = read.iter().map(|record| &record.text).find(|text| balance[&hash(text)] < 0);
     assert!(
         missing == 0 && extra == 0,
-        "{client}: {missing} records missing, such as {lost:?}; {extra} that should not be there, such as {odd:?}"
+        "{client}: {missing} records missing, such as {lost:?}; {extra} unexpected, such as {odd:?}"
     );
     let mut last: HashMap<(&str, &str), u64> = HashMap::new();
     for record in read {
@@ -286,7 +286,7 @@ fn check(client: &str, read: &[Record], expected: &[String], copies: i64) {
 }
 
 #[test]
-fn flights_go_in_and_come_out_through_every_client_and_commits_outlive_a_restart() {
+fn flights_round_trip_through_every_client_and_commits_survive_a_restart() {
     let test = "flights through every client";
     let clients = Clients::find(test);
     let Some(python) = clients.python.clone() else { return };
@@ -301,7 +301,7 @@ fn flights_go_in_and_come_out_through_every_client_and_commits_outlive_a_restart
         clients.produce(name, &bootstrap, topic, &lines);
     }
     let total = expected.len() * topics.len();
-    // A multiple of the topics, so that a client that reads them one by one reads as much as the others.
+    // A multiple of the topic count, so that a client that reads one topic at a time reads as many as the others.
     let first = expected.len() * 2 / 5 * topics.len();
     let group = |name: &str| format!("group-{name}");
     let mut read: HashMap<&str, Vec<Record>> = HashMap::new();
@@ -318,7 +318,7 @@ fn flights_go_in_and_come_out_through_every_client_and_commits_outlive_a_restart
 }
 
 #[test]
-fn a_java_consumer_commits_by_hand_while_a_cooperative_group_rebalances() {
+fn java_consumer_commits_manually_during_a_cooperative_rebalance() {
     let test = "Java consumer with CooperativeStickyAssignor";
     let clients = Clients::find(test);
     let (Some(python), Some(libs)) = (&clients.python, &clients.kafka) else { return };
@@ -332,7 +332,7 @@ fn a_java_consumer_commits_by_hand_while_a_cooperative_group_rebalances() {
 }
 
 #[test]
-fn automatic_synchronous_and_asynchronous_commits_of_the_java_client_all_reach_the_end() {
+fn java_auto_sync_and_async_commits_all_reach_the_end_offset() {
     let test = "Java commit modes";
     let clients = Clients::find(test);
     let (Some(python), Some(libs)) = (&clients.python, &clients.kafka) else { return };
@@ -344,7 +344,7 @@ fn automatic_synchronous_and_asynchronous_commits_of_the_java_client_all_reach_t
 }
 
 #[test]
-fn an_idempotent_java_producer_gets_dense_offsets_in_order_with_every_codec() {
+fn idempotent_java_producer_gets_consecutive_offsets_with_every_codec() {
     let test = "Java idempotent producer";
     let clients = Clients::find(test);
     let (Some(_), Some(libs)) = (&clients.python, &clients.kafka) else { return };
@@ -355,7 +355,7 @@ fn an_idempotent_java_producer_gets_dense_offsets_in_order_with_every_codec() {
     assert_eq!(offsets, (0..10_000).collect::<Vec<_>>());
 }
 
-/// Runs a program of `tests/clients/java`, and gives what it prints.
+/// Runs a program from `tests/clients/java` and returns its stdout.
 pub(super) fn java_program(libs: &str, name: &str, args: &[&str]) -> String {
     let output = program(libs, name).args(args).stdin(Stdio::null()).output().expect("java runs");
     if !output.status.success() {

@@ -1,4 +1,4 @@
-//! What DescribeConfigs says, beside what Apache Kafka says of the same settings.
+//! Compares DescribeConfigs results with Apache Kafka's for the same configuration.
 
 use std::collections::BTreeMap;
 use std::process::Stdio;
@@ -10,7 +10,7 @@ use logbus::model::Properties;
 use crate::support::apache_kafka::{ApacheKafka, program};
 
 #[test]
-fn every_setting_is_described_and_refused_as_apache_kafka_does() {
+fn configs_are_described_and_validated_as_in_apache_kafka() {
     let directory = tempfile::tempdir().unwrap();
     let more = ["log.retention.hours=100", "log.segment.bytes=4194304", "my.plugin.key=secret", "ssl.key.password=x"];
     let Some(kafka) = ApacheKafka::start_in("DescribeConfigs parity", directory, &more) else { return };
@@ -21,7 +21,7 @@ fn every_setting_is_described_and_refused_as_apache_kafka_does() {
 
     let file = Properties::parse(&std::fs::read(kafka.properties()).unwrap());
     let (broker, _) = BrokerConfig::from_properties(&file).unwrap();
-    // Formatting with eligible leader replicas on records min.insync.replicas as the cluster's.
+    // Formatting with eligible leader replicas enabled records min.insync.replicas as a cluster-wide config.
     let cluster = [("log.cleaner.threads", "2"), ("log.retention.ms", "86400000"), ("min.insync.replicas", "1")];
     let broker = broker.with_dynamic(cluster, [("log.cleaner.threads", "1")]).unwrap();
     let topic =
@@ -40,7 +40,8 @@ fn every_setting_is_described_and_refused_as_apache_kafka_does() {
         let mut fields = theirs.split('\t');
         let key = (fields.next().unwrap().to_owned(), fields.next().unwrap().to_owned());
         let own = ours.remove(&key);
-        // Once log.retention.ms is set while running, Kafka forgets what the file says of the hours: a slip of its own.
+        // Kafka has a quirk: once log.retention.ms is set dynamically, it drops the static value of
+        // log.retention.hours.
         if own.as_deref() != Some(theirs) && key.1 != "log.retention.hours" {
             wrong.push(format!("kafka:  {theirs}\nlogbus: {}", own.unwrap_or_default()));
         }
@@ -77,7 +78,7 @@ fn every_setting_is_described_and_refused_as_apache_kafka_does() {
     assert_eq!(refusals, theirs.collect::<Vec<_>>());
 }
 
-/// As `DescribeConfigs.java` prints an entry.
+/// Formats an entry as `DescribeConfigs.java` does.
 fn line(kind: &str, entry: &ConfigEntry) -> String {
     let text = |value: &Option<String>| value.clone().unwrap_or_else(|| "null".to_owned());
     let synonyms: Vec<String> = entry

@@ -1,4 +1,4 @@
-//! Kafka Connect on logbus: two workers, a file that goes through a topic into another file, each line once.
+//! Kafka Connect on logbus: two workers copy a file through a topic into another file, each line exactly once.
 
 use std::collections::HashSet;
 use std::fs::{File, OpenOptions};
@@ -13,7 +13,7 @@ use crate::support::apache_kafka::{class_path, java, with_classes_of};
 use crate::support::harness::{Broker, feed, free_port, logbus, wait_until};
 use crate::support::http;
 
-/// A worker of the Connect cluster, killed when it is dropped.
+/// A Connect worker. Dropping it kills the process.
 struct Worker {
     process: Child,
     rest: String,
@@ -50,7 +50,7 @@ impl Worker {
         (answer.status < 300).then(|| answer.json())
     }
 
-    /// Makes or changes a connector for files.
+    /// Creates or updates a file connector.
     fn connect(&self, name: &str, class: &str, file: &Path, more: Value) {
         let mut settings = json!({
             "connector.class": format!("org.apache.kafka.connect.file.FileStream{class}Connector"),
@@ -59,10 +59,10 @@ impl Worker {
         });
         settings.as_object_mut().unwrap().extend(more.as_object().unwrap().clone());
         let is_taken = wait_until(|| self.ask("PUT", &format!("/connectors/{name}/config"), &settings).is_some());
-        assert!(is_taken, "{name} is not taken:\n{}", self.told());
+        assert!(is_taken, "connector {name} was not accepted:\n{}", self.told());
     }
 
-    /// The worker that runs a connector's task, once one does.
+    /// Waits until a connector's task is running and returns its worker ID.
     fn runs(&self, name: &str) -> String {
         let mut found = None;
         wait_until(|| {
@@ -71,7 +71,7 @@ impl Worker {
             found = task.and_then(|task| Some(task["worker_id"].as_str()?.to_owned()));
             found.is_some()
         });
-        found.unwrap_or_else(|| panic!("nobody runs {name}:\n{}", self.told()))
+        found.unwrap_or_else(|| panic!("no worker runs {name}:\n{}", self.told()))
     }
 
     fn told(&self) -> String {
@@ -102,11 +102,11 @@ fn read(broker: &Broker, topic: &str) -> Vec<String> {
 }
 
 #[test]
-fn connect_carries_each_line_of_a_file_once_though_the_worker_that_reads_it_is_killed() {
+fn connect_copies_each_line_once_when_the_source_worker_is_killed() {
     let Some(libs) = class_path("Kafka Connect") else { return };
     let broker = Broker::with(&["group.initial.rebalance.delay.ms=0"]);
     let directory = tempfile::tempdir().unwrap();
-    // What the file connectors, which are older, miss in this Kafka.
+    // The file connectors are from an older release and need a class that this Kafka version lacks.
     let libs = with_classes_of(&libs, "tests/clients/java/AppInfoParser.java");
     let (from, to) = (directory.path().join("from"), directory.path().join("to"));
     let one = Worker::start(&libs, &broker, directory.path());
@@ -122,12 +122,12 @@ fn connect_carries_each_line_of_a_file_once_though_the_worker_that_reads_it_is_k
     assert!(wait_until(|| read(&broker, "lines").len() >= 15_000), "{}", left.told());
     assert_eq!(read(&broker, "lines"), expected(0..15_000));
 
-    // With a third worker the tasks are shared out anew.
+    // A third worker triggers a rebalance of the tasks.
     left.connect("writes", "Sink", &to, json!({ "topics": "lines" }));
     left.runs("writes");
     let third = Worker::start(&libs, &broker, directory.path());
     write(&from, 15_000..20_000);
-    // A sink writes again what it had no time to commit.
+    // Deduplicate, because a sink rewrites the records that it had not committed.
     let written = || {
         let (text, mut seen) = (std::fs::read_to_string(&to).unwrap_or_default(), HashSet::new());
         text.lines().filter(|line| seen.insert(*line)).map(str::to_owned).collect::<Vec<_>>()

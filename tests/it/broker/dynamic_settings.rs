@@ -1,4 +1,4 @@
-//! Settings of brokers that change while they run: what topics take their defaults from, and what Kafka refuses.
+//! Dynamic broker configs: the precedence of topic defaults, and the changes that Kafka rejects.
 
 use logbus::model::{ErrorCode, TimestampMs};
 
@@ -16,7 +16,7 @@ fn set(broker: &Broker, words: &str) {
 }
 
 #[test]
-fn a_topic_goes_before_its_broker_its_broker_before_all_and_all_before_the_file() {
+fn precedence_is_topic_then_broker_then_cluster_then_static_config() {
     let broker = Broker::with(&["message.max.bytes=2000"]);
     let talk = Talk::with(&broker.bootstrap());
     talk.create("plain", 1, &[]);
@@ -29,26 +29,26 @@ fn a_topic_goes_before_its_broker_its_broker_before_all_and_all_before_the_file(
             other => panic!("{other}"),
         }
     };
-    assert_eq!([takes("plain", 1_500), takes("plain", 2_500)], [true, false], "the file");
+    assert_eq!([takes("plain", 1_500), takes("plain", 2_500)], [true, false], "static config");
     set(&broker, "set --all-brokers message.max.bytes=1000");
-    assert_eq!([takes("plain", 500), takes("plain", 1_500)], [true, false], "all brokers");
+    assert_eq!([takes("plain", 500), takes("plain", 1_500)], [true, false], "cluster-wide config");
     set(&broker, "set --broker 1 message.max.bytes=3000");
-    assert_eq!([takes("plain", 2_500), takes("plain", 3_500)], [true, false], "this broker");
-    assert!(takes("own", 4_500), "the topic's own");
+    assert_eq!([takes("plain", 2_500), takes("plain", 3_500)], [true, false], "per-broker config");
+    assert!(takes("own", 4_500), "topic config");
     talk.create("later", 1, &[]);
-    assert_eq!([takes("later", 2_500), takes("later", 3_500)], [true, false], "a topic made since");
+    assert_eq!([takes("later", 2_500), takes("later", 3_500)], [true, false], "a topic created later");
     set(&broker, "unset --broker 1 message.max.bytes");
-    assert!(!takes("plain", 1_500), "all brokers again");
+    assert!(!takes("plain", 1_500), "cluster-wide config again");
     set(&broker, "unset --all-brokers message.max.bytes");
-    assert_eq!([takes("plain", 1_500), takes("plain", 2_500)], [true, false], "the file again");
+    assert_eq!([takes("plain", 1_500), takes("plain", 2_500)], [true, false], "static config again");
 }
 
 #[test]
-fn the_clock_and_the_retention_of_all_brokers_reach_partitions_that_are_there_and_outlast_a_restart() {
+fn cluster_wide_timestamp_type_and_retention_apply_to_existing_partitions_and_survive_a_restart() {
     let mut broker = Broker::with(&["log.retention.check.interval.ms=50", "log.initial.task.delay.ms=10"]);
     let talk = Talk::with(&broker.bootstrap());
     talk.create("t", 1, &[]);
-    // The broker's clock is told where it stamps the records.
+    // The response contains the log append time only if the broker sets the timestamps.
     let is_stamped = |talk: &Talk| talk.produce("t", 0, batch_of(b"x", TimestampMs::now())).log_append_time_ms >= 0;
     assert!(!is_stamped(&talk));
     set(&broker, "set --all-brokers log.message.timestamp.type=LogAppendTime");
@@ -62,7 +62,7 @@ fn the_clock_and_the_retention_of_all_brokers_reach_partitions_that_are_there_an
 }
 
 #[test]
-fn what_would_delete_everything_or_needs_a_restart_is_refused_and_changes_nothing() {
+fn destructive_and_read_only_configs_are_rejected() {
     let broker = Broker::start();
     for (setting, said) in [
         ("log.retention.ms=0", "log.retention.ms must be unlimited (-1) or, greater than or equal to 1"),

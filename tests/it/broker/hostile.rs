@@ -1,7 +1,8 @@
-//! Bytes that no client sends: the connection ends or an error comes, the process lives, and memory stays bounded.
+//! Malformed requests: the broker closes the connection or returns an error, keeps running, and its memory stays
+//! bounded.
 //!
-//! `LOGBUS_FUZZ` says how many mutated requests, and as many batches, the decoders get (100,000 unless told), and how
-//! many mutated files `fuzz_files` opens (10,000 unless told).
+//! `LOGBUS_FUZZ` sets the number of mutated requests and of mutated batches for the decoders (default 100,000), and the
+//! number of mutated files that `fuzz_files` opens (default 10,000).
 
 use std::io::{Read as _, Write as _};
 use std::net::{Shutdown, TcpStream};
@@ -16,7 +17,7 @@ use logbus::wire::schema::{Message, Request};
 use crate::support::harness::{Broker, PATIENCE, has_live_broker};
 use crate::support::mutation::{Dice, NASTY, fuzz_rounds, mutate};
 
-/// One API: its versions, an encoded default request, and its decoder.
+/// An API key with the encoder of its default request and its decoder.
 struct Api {
     key: ApiKey,
     encode: fn(i16) -> Vec<u8>,
@@ -79,7 +80,7 @@ fn apis() -> Vec<Api> {
 }
 
 #[test]
-fn decoders_refuse_mutated_requests_and_batches_without_panic() {
+fn decoders_reject_mutated_requests_and_batches_without_panic() {
     let rounds = fuzz_rounds(100_000);
     let mut dice = Dice(0x5eed_1e55_ca7a_1095);
     let apis = apis();
@@ -105,18 +106,18 @@ fn decoders_refuse_mutated_requests_and_batches_without_panic() {
     }
 }
 
-/// Sends bytes, says that no more come, and takes what comes back until the broker closes.
+/// Sends bytes, shuts down the write side, and returns the number of bytes received until the broker closes.
 fn poke(address: &str, bytes: &[u8]) -> usize {
     let mut stream = TcpStream::connect(address).unwrap();
     stream.set_read_timeout(Some(PATIENCE)).unwrap();
-    // The broker may close before it has everything: that is one right answer.
+    // The broker may close the connection before it has read everything.
     let _ = stream.write_all(bytes);
     let _ = stream.shutdown(Shutdown::Write);
     let mut answer = Vec::new();
     match stream.read_to_end(&mut answer) {
         Ok(n) => n,
         Err(e) if e.kind() == std::io::ErrorKind::ConnectionReset => 0,
-        Err(e) => panic!("the broker neither answered nor closed: {e}"),
+        Err(e) => panic!("the broker neither responded nor closed the connection: {e}"),
     }
 }
 
@@ -130,14 +131,14 @@ fn framed(key: i16, version: i16, body: &[u8]) -> Vec<u8> {
     bytes
 }
 
-/// Resident memory of a process, in bytes.
+/// Returns the resident memory of a process, in bytes.
 fn resident(pid: u32) -> u64 {
     let statm = std::fs::read_to_string(format!("/proc/{pid}/statm")).unwrap();
     statm.split(' ').nth(1).unwrap().parse::<u64>().unwrap() * 4096
 }
 
 #[test]
-fn a_broker_survives_every_api_cut_short_swollen_and_garbled() {
+fn broker_survives_truncated_oversized_and_garbled_requests_of_every_api() {
     let broker = Broker::start();
     let address = broker.bootstrap();
     let before = resident(broker.pid());
@@ -167,11 +168,11 @@ fn a_broker_survives_every_api_cut_short_swollen_and_garbled() {
         cases += 1;
     }
     assert_eq!(poke(&address, &framed(999, 0, &[])), 0, "an unknown API closes the connection");
-    assert!(poke(&address, &framed(18, 99, &[])) > 0, "an unknown version of ApiVersions is answered");
+    assert!(poke(&address, &framed(18, 99, &[])) > 0, "an unknown version of ApiVersions gets a response");
     assert!(cases >= 2000, "{cases} cases");
     let port = address.rsplit(':').next().unwrap().parse().unwrap();
     assert!(has_live_broker(port), "log:\n{}", broker.log());
     let grown = resident(broker.pid()).saturating_sub(before);
-    assert!(grown <= 64 << 20, "{grown} bytes more than before {cases} cases");
+    assert!(grown <= 64 << 20, "memory grew by {grown} bytes over {cases} cases");
     assert!(!broker.log().contains("panicked"), "log:\n{}", broker.log());
 }

@@ -1,4 +1,4 @@
-//! What a broker's settings bound: connections, frames, messages.
+//! Configured limits on connections, request size and message size.
 
 use std::io::{Read as _, Write as _};
 use std::net::{Shutdown, TcpStream};
@@ -18,7 +18,7 @@ fn connect(broker: &Broker) -> TcpStream {
     stream
 }
 
-/// Whether the broker answers on a connection; not, when it closes it.
+/// Returns `true` if the broker responds on a connection, and `false` if it closes it.
 fn is_served(mut stream: &TcpStream) -> bool {
     // The broker may have closed already.
     let _ = stream.write_all(&HELLO);
@@ -35,19 +35,19 @@ fn lines_with(broker: &Broker, text: &str) -> usize {
 }
 
 #[test]
-fn an_address_over_max_connections_per_ip_is_turned_away_until_one_of_its_connections_ends() {
+fn max_connections_per_ip_rejects_connections_until_one_closes() {
     let broker = Broker::with(&["max.connections.per.ip=2"]);
     let (first, second) = (connect(&broker), connect(&broker));
     assert!(is_served(&first) && is_served(&second));
-    assert!(!is_served(&connect(&broker)), "a third is closed");
+    assert!(!is_served(&connect(&broker)), "a third connection is closed");
     assert_eq!(lines_with(&broker, "max.connections.per.ip"), 1, "log:\n{}", broker.log());
-    assert!(is_served(&first) && is_served(&second), "the others stay");
+    assert!(is_served(&first) && is_served(&second), "existing connections stay open");
     drop(first);
-    assert!(wait_until(|| is_served(&connect(&broker))), "there is room again");
+    assert!(wait_until(|| is_served(&connect(&broker))), "a new connection is accepted");
 }
 
 #[test]
-fn connections_over_max_connections_wait_for_one_to_end() {
+fn connections_over_max_connections_wait_for_one_to_close() {
     let broker = Broker::with(&["max.connections=2"]);
     let (first, second) = (connect(&broker), connect(&broker));
     assert!(is_served(&first) && is_served(&second));
@@ -55,8 +55,8 @@ fn connections_over_max_connections_wait_for_one_to_end() {
     third.write_all(&HELLO).unwrap();
     third.set_read_timeout(Some(Duration::from_millis(300))).unwrap();
     let waits = third.read(&mut [0; 4]).unwrap_err();
-    assert_eq!(waits.kind(), std::io::ErrorKind::WouldBlock, "neither answered nor closed");
-    assert!(is_served(&first) && is_served(&second), "the others stay");
+    assert_eq!(waits.kind(), std::io::ErrorKind::WouldBlock, "the connection is open but gets no response");
+    assert!(is_served(&first) && is_served(&second), "existing connections stay open");
     drop(first);
     third.set_read_timeout(Some(PATIENCE)).unwrap();
     third.read_exact(&mut [0; 4]).unwrap();
@@ -64,27 +64,27 @@ fn connections_over_max_connections_wait_for_one_to_end() {
 }
 
 #[test]
-fn a_frame_over_socket_request_max_bytes_closes_its_connection_with_one_line() {
+fn frame_over_socket_request_max_bytes_closes_the_connection_and_is_logged_once() {
     let broker = Broker::with(&["socket.request.max.bytes=1000"]);
     let bystander = connect(&broker);
     let mut stream = connect(&broker);
     assert!(is_served(&stream), "a small frame is served");
     stream.write_all(&1001i32.to_be_bytes()).unwrap();
-    assert_eq!(stream.read(&mut [0; 4]).unwrap(), 0, "closed at the length, before any byte of the frame");
+    assert_eq!(stream.read(&mut [0; 4]).unwrap(), 0, "closed after the length prefix, before the frame is sent");
     let _ = stream.shutdown(Shutdown::Both);
-    assert!(is_served(&bystander), "nothing else happens");
+    assert!(is_served(&bystander), "other connections are not affected");
     assert_eq!(lines_with(&broker, "socket.request.max.bytes"), 1, "log:\n{}", broker.log());
     assert_eq!(lines_with(&broker, "1001 bytes"), 1, "log:\n{}", broker.log());
 }
 
 #[test]
-fn a_batch_over_message_max_bytes_is_refused_and_a_topic_may_have_its_own_bound() {
+fn batch_over_message_max_bytes_is_rejected_unless_the_topic_overrides_it() {
     let broker = Broker::with(&["message.max.bytes=2000"]);
     let talk = Talk::with(&broker.bootstrap());
     talk.create("small", 1, &[]);
     talk.create("large", 1, &["max.message.bytes=20000"]);
     let sized = |bytes: usize| {
-        // The lengths inside take a byte or two more in a larger batch.
+        // The varint lengths take one or two more bytes in a larger batch.
         let about = batch_of(&vec![b'x'; bytes - 100], TimestampMs(0)).len();
         let batch = batch_of(&vec![b'x'; bytes - 100 + (bytes - about)], TimestampMs::now());
         assert_eq!(batch.len(), bytes);
@@ -93,13 +93,13 @@ fn a_batch_over_message_max_bytes_is_refused_and_a_topic_may_have_its_own_bound(
     assert_eq!(code(&talk.produce("small", 0, sized(2000))), ErrorCode::None);
     let refused = talk.produce("small", 0, sized(2001));
     assert_eq!(code(&refused), ErrorCode::MessageTooLarge);
-    assert!(refused.error_message.unwrap().contains("2000"), "the message names the bound");
+    assert!(refused.error_message.unwrap().contains("2000"), "the message contains the limit");
     assert_eq!(code(&talk.produce("large", 0, sized(2001))), ErrorCode::None);
     assert_eq!(code(&talk.produce("large", 0, sized(20_001))), ErrorCode::MessageTooLarge);
 }
 
 #[test]
-fn a_broker_writes_to_more_partitions_than_it_may_have_files_open() {
+fn broker_writes_to_more_partitions_than_its_open_file_limit() {
     use rustix::process::{Pid, Resource, Rlimit, prlimit};
     const PARTITIONS: i32 = 300;
     let broker = Broker::start();
@@ -113,5 +113,5 @@ fn a_broker_writes_to_more_partitions_than_it_may_have_files_open() {
             assert_eq!(code(&answer), ErrorCode::None, "{round} record of partition {partition}");
         }
     }
-    assert!(is_served(&connect(&broker)), "there is room for a client");
+    assert!(is_served(&connect(&broker)), "a file descriptor is left for a new connection");
 }

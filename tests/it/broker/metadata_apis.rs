@@ -1,5 +1,5 @@
-//! Administrative requests that the tools do not send in this form: a description in pages, and the older way to alter
-//! settings.
+//! Admin requests that the tools do not send in this form, such as paginated DescribeTopicPartitions and legacy
+//! AlterConfigs.
 
 use std::collections::BTreeMap;
 
@@ -22,7 +22,7 @@ const TOPIC: i8 = 2;
 const SET_ON_TOPIC: i8 = 1;
 
 #[test]
-fn describe_topic_partitions_gives_every_partition_once_page_by_page() {
+fn describe_topic_partitions_returns_every_partition_once_across_pages() {
     let broker = Broker::start();
     let talk = Talk::with(&broker.bootstrap());
     let topics = [("a", 5), ("b", 1), ("c", 3)];
@@ -53,11 +53,11 @@ fn describe_topic_partitions_gives_every_partition_once_page_by_page() {
         });
     }
     let all = topics.iter().flat_map(|(name, n)| (0..*n).map(|index| ((*name).to_owned(), index)));
-    assert_eq!(seen, all.collect::<Vec<_>>(), "in order of names, whatever order was asked for");
-    assert_eq!(pages, 5, "nine partitions, two on a page");
+    assert_eq!(seen, all.collect::<Vec<_>>(), "sorted by name, regardless of the order in the request");
+    assert_eq!(pages, 5, "nine partitions, two per page");
 }
 
-/// What is set on a topic itself.
+/// Returns a topic's config overrides.
 fn set_on(talk: &Talk, topic: &str) -> BTreeMap<String, String> {
     let resource =
         DescribeConfigsResource { resource_type: TOPIC, resource_name: topic.to_owned(), configuration_keys: None };
@@ -90,11 +90,11 @@ fn legacy_alter_configs_replaces_everything_that_was_set_on_a_topic() {
     let new = [("retention.ms", "2000"), ("max.message.bytes", "5000")];
     assert_eq!(replace(&talk, "orders", &new, true), ErrorCode::None);
     let before = pairs(&[("retention.ms", "1000"), ("cleanup.policy", "compact")]);
-    assert_eq!(set_on(&talk, "orders"), before, "validated and nothing more");
+    assert_eq!(set_on(&talk, "orders"), before, "validate_only changes nothing");
     assert_eq!(replace(&talk, "orders", &new, false), ErrorCode::None);
     assert_eq!(set_on(&talk, "orders"), pairs(&new));
     assert_eq!(replace(&talk, "orders", &[("retention.ms", "soon")], false), ErrorCode::InvalidConfig);
-    assert_eq!(set_on(&talk, "orders"), pairs(&new), "a refused change changes nothing");
+    assert_eq!(set_on(&talk, "orders"), pairs(&new), "a rejected request changes nothing");
     assert_eq!(replace(&talk, "orders", &[], false), ErrorCode::None);
     assert_eq!(set_on(&talk, "orders"), pairs(&[]));
     assert_eq!(set_on(&talk, "other"), pairs(&[("retention.ms", "7")]), "no other topic is touched");

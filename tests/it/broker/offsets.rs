@@ -1,4 +1,4 @@
-//! Offsets outlive records: what retention, deletions and restarts leave of them.
+//! Partition offsets after retention, record deletion and restarts.
 
 use logbus::model::{ErrorCode, TimestampMs};
 use logbus::wire::messages::fetch::{FetchPartition, FetchRequest, FetchTopic};
@@ -7,7 +7,7 @@ use logbus::wire::messages::list_offsets::{ListOffsetsPartition, ListOffsetsRequ
 use crate::support::harness::{Broker, logbus, ran, wait_until};
 use crate::support::talk::{Talk, batch_of, code};
 
-/// Where a partition begins and ends.
+/// Returns the log start offset and the log end offset.
 fn span(talk: &Talk, topic: &str) -> (i64, i64) {
     let ask = |timestamp| {
         let partitions = vec![ListOffsetsPartition { timestamp, ..Default::default() }];
@@ -24,7 +24,7 @@ fn done(broker: &Broker, words: &[&str]) {
 }
 
 #[test]
-fn a_partition_that_retention_emptied_goes_on_where_it_ended_after_a_restart() {
+fn partition_emptied_by_retention_keeps_its_end_offset_after_a_restart() {
     let mut broker = Broker::with(&["log.retention.check.interval.ms=500", "log.initial.task.delay.ms=100"]);
     let talk = Talk::with(&broker.bootstrap());
     talk.create("by-time", 1, &["retention.ms=500"]);
@@ -57,7 +57,7 @@ fn a_partition_that_retention_emptied_goes_on_where_it_ended_after_a_restart() {
 }
 
 #[test]
-fn records_that_were_deleted_are_not_there_again_after_a_kill() {
+fn deleted_records_stay_deleted_after_a_kill() {
     let mut broker = Broker::start();
     let talk = Talk::with(&broker.bootstrap());
     talk.create("t", 1, &[]);
@@ -69,7 +69,7 @@ fn records_that_were_deleted_are_not_there_again_after_a_kill() {
 }
 
 #[test]
-fn a_fetch_that_waits_for_a_topic_that_is_deleted_hears_that_it_is_gone() {
+fn delayed_fetch_returns_unknown_topic_when_the_topic_is_deleted() {
     let broker = Broker::start();
     let talk = Talk::with(&broker.bootstrap());
     talk.create("t", 1, &[]);

@@ -1,4 +1,4 @@
-//! Partitions in number: what they cost before they are used, how a start finds them, and what clients are told of them.
+//! Many partitions: their cost before first use, loading them at startup, and their metadata.
 
 use std::time::Duration;
 
@@ -21,7 +21,7 @@ fn run(broker: &Broker, args: &[&str]) {
     assert!(done.status.success(), "{args:?}: {}", String::from_utf8_lossy(&done.stderr));
 }
 
-/// Directories of a topic's partitions.
+/// Counts the partition directories of a topic.
 fn directories(broker: &Broker, topic: &str) -> usize {
     let prefix = format!("{topic}-");
     let entries = std::fs::read_dir(broker.data()).unwrap();
@@ -42,7 +42,7 @@ async fn produce(broker: &Broker, topic: &str, partition: i32, records: usize, b
     assert_eq!(producer.delivered(), records as u64);
 }
 
-/// Offsets of the records of a partition, which must count up from 0.
+/// Counts the records of a partition and asserts that their offsets are consecutive from 0.
 async fn count(broker: &Broker, topic: &str, partition: i32) -> i64 {
     let at = vec![((topic.to_owned(), partition), StartAt::Earliest)];
     let mut consumer = Consumer::assign(cluster(broker), ConsumerConfig::default(), at).await.unwrap();
@@ -65,7 +65,7 @@ async fn count(broker: &Broker, topic: &str, partition: i32) -> i64 {
     }
 }
 
-/// The partitions of each topic, as two clients hear of them: the second of the same question.
+/// Returns a topic's partition count. Asserts that two clients agree, and that a repeated request gets the same result.
 async fn partitions_of(one: &Cluster, two: &Cluster, topic: &str) -> Option<usize> {
     let mut heard = Vec::new();
     for cluster in [one, two, one] {
@@ -77,7 +77,7 @@ async fn partitions_of(one: &Cluster, two: &Cluster, topic: &str) -> Option<usiz
 }
 
 #[test]
-fn a_changed_cluster_is_never_answered_with_what_it_was_before() {
+fn metadata_responses_are_never_stale_after_a_change() {
     let broker = Broker::start();
     let (one, two) = (cluster(&broker), cluster(&broker));
     let runtime = runtime();
@@ -94,7 +94,7 @@ fn a_changed_cluster_is_never_answered_with_what_it_was_before() {
 }
 
 #[test]
-fn a_topic_that_was_asked_for_before_it_was_there_is_found_when_it_is() {
+fn topic_requested_before_its_creation_is_found_afterwards() {
     let broker = Broker::with(&["auto.create.topics.enable=false"]);
     let cluster = cluster(&broker);
     let runtime = runtime();
@@ -106,7 +106,7 @@ fn a_topic_that_was_asked_for_before_it_was_there_is_found_when_it_is() {
 }
 
 #[test]
-fn partitions_take_room_on_the_disk_with_their_first_record_and_outlive_every_stop() {
+fn partition_directories_are_created_by_the_first_record_and_survive_restarts() {
     let mut broker = Broker::start();
     run(&broker, &["topics", "create", "many", "--partitions", "300"]);
     assert_eq!(directories(&broker, "many"), 0);
@@ -135,7 +135,7 @@ fn partitions_take_room_on_the_disk_with_their_first_record_and_outlive_every_st
 }
 
 #[test]
-fn a_long_log_is_marked_while_it_is_written_and_nothing_of_it_is_lost_by_a_kill() {
+fn long_log_is_checkpointed_during_writes_and_survives_a_kill() {
     let mut broker = Broker::start();
     run(&broker, &["topics", "create", "long", "--partitions", "1"]);
     let runtime = runtime();
@@ -148,7 +148,7 @@ fn a_long_log_is_marked_while_it_is_written_and_nothing_of_it_is_lost_by_a_kill(
         if let Some(offset) = text.lines().find_map(|line| line.strip_prefix("long 0 ")) {
             break offset.parse::<usize>().unwrap();
         }
-        assert!(std::time::Instant::now() < end, "no mark after more than 64 MiB");
+        assert!(std::time::Instant::now() < end, "no checkpoint after more than 64 MiB");
         std::thread::sleep(Duration::from_millis(10));
     };
     assert!(marked > 100 && marked <= records, "{marked}");

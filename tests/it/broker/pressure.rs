@@ -1,5 +1,5 @@
-//! Clients that send more than they may have in flight, or than they read: everything is answered in the end, and the
-//! broker does not grow past what it was given.
+//! Backpressure on clients that exceed the in-flight limit or do not read responses. Every request eventually gets a
+//! response, and the broker stays within its memory limits.
 
 use std::io::{Read as _, Write as _};
 use std::net::TcpStream;
@@ -46,13 +46,13 @@ fn connect(broker: &Broker) -> TcpStream {
     stream
 }
 
-/// Reads one answer; gives its correlation id.
+/// Reads one response and returns its correlation ID.
 fn answer(stream: &mut TcpStream) -> i32 {
     let body = answered(stream);
     i32::from_be_bytes(body[..4].try_into().unwrap())
 }
 
-/// Reads one answer, header included.
+/// Reads one response, including its header.
 fn answered(stream: &mut TcpStream) -> Vec<u8> {
     let mut len = [0; 4];
     stream.read_exact(&mut len).unwrap();
@@ -66,7 +66,7 @@ fn create(broker: &Broker, topic: &str) {
     assert!(made.status.success(), "{}", String::from_utf8_lossy(&made.stderr));
 }
 
-/// The most memory that a process had resident, in bytes.
+/// Returns the peak resident memory of a process, in bytes.
 fn peak(pid: u32) -> u64 {
     let status = std::fs::read_to_string(format!("/proc/{pid}/status")).unwrap();
     let line = status.lines().find(|line| line.starts_with("VmHWM:")).unwrap();
@@ -74,11 +74,12 @@ fn peak(pid: u32) -> u64 {
 }
 
 #[test]
-fn more_requests_than_may_be_in_flight_are_all_answered_in_order() {
+fn requests_over_the_in_flight_limit_all_get_responses_in_order() {
     let broker = Broker::with(&["log.flush.interval.messages=1"]);
     create(&broker, "t");
     let mut stream = connect(&broker);
-    // Every answer waits for the disk, so the broker's limit on requests in flight is met; nothing is sent after these.
+    // Every response waits for an fsync, so the broker reaches its in-flight limit. Nothing is sent after these
+    // requests.
     let all: Vec<u8> = (0..500).flat_map(|n| produce(n, "t", batch())).collect();
     stream.write_all(&all).unwrap();
     for n in 0..500 {
@@ -87,7 +88,7 @@ fn more_requests_than_may_be_in_flight_are_all_answered_in_order() {
 }
 
 #[test]
-fn connections_that_write_to_one_partition_at_once_each_keep_their_order() {
+fn concurrent_connections_to_one_partition_each_keep_their_order() {
     const CONNECTIONS: usize = 20;
     const EACH: i32 = 300;
     let broker = Broker::start();
@@ -116,11 +117,11 @@ fn connections_that_write_to_one_partition_at_once_each_keep_their_order() {
         threads.into_iter().flat_map(|thread| thread.join().unwrap()).collect()
     });
     offsets.sort_unstable();
-    assert!(offsets.iter().copied().eq(0..CONNECTIONS as i64 * i64::from(EACH)), "each offset was given once");
+    assert!(offsets.iter().copied().eq(0..CONNECTIONS as i64 * i64::from(EACH)), "each offset was assigned once");
 }
 
 #[test]
-fn a_client_that_reads_no_answers_is_not_served_without_end() {
+fn client_that_reads_no_responses_uses_bounded_memory() {
     const REQUESTS: i32 = 300_000;
     let broker = Broker::start();
     let before = peak(broker.pid());
@@ -130,21 +131,21 @@ fn a_client_that_reads_no_answers_is_not_served_without_end() {
     let all: Vec<u8> = (0..REQUESTS).flat_map(|n| framed(ApiKey::ApiVersions, 0, n, &body)).collect();
     let size = framed(ApiKey::ApiVersions, 0, 0, &body).len();
     let mut sent = 0;
-    // The broker stops reading at some point, and what the kernel holds fills up.
+    // The broker eventually stops reading, and the socket buffers fill up.
     while sent < all.len()
         && let Ok(n) = stream.write(&all[sent..])
     {
         sent += n;
     }
     let grown = peak(broker.pid()).saturating_sub(before);
-    assert!(grown <= 16 << 20, "{grown} bytes for the answers to {} requests that nobody read", sent / size);
+    assert!(grown <= 16 << 20, "memory grew by {grown} bytes for {} unread responses", sent / size);
     for n in 0..sent / size {
         assert_eq!(answer(&mut stream), n as i32);
     }
 }
 
 #[test]
-fn many_large_requests_sent_at_once_stay_within_the_memory_of_requests() {
+fn concurrent_large_requests_stay_within_queued_max_request_bytes() {
     const CLIENTS: usize = 60;
     const BUDGET: u64 = 16 << 20;
     let budget = format!("queued.max.request.bytes={BUDGET}");
@@ -156,7 +157,7 @@ fn many_large_requests_sent_at_once_stay_within_the_memory_of_requests() {
             let (broker, all_began) = (&broker, &all_began);
             scope.spawn(move || {
                 let mut stream = connect(broker);
-                // From 1 to 4 MiB, all begun before the first goes on: together ten times what they may take.
+                // Requests of 1 to 4 MiB, all started before any is completed. Together they are ten times the limit.
                 let frame = produce(n as i32, "nowhere", vec![0; (1 << 20) + n * 50_000].into());
                 let (begin, rest) = frame.split_at(40_000 + n * 1000);
                 stream.write_all(begin).unwrap();
@@ -169,5 +170,5 @@ fn many_large_requests_sent_at_once_stay_within_the_memory_of_requests() {
         }
     });
     let grown = peak(broker.pid()).saturating_sub(before);
-    assert!(grown <= BUDGET + (16 << 20), "{grown} bytes more than before");
+    assert!(grown <= BUDGET + (16 << 20), "memory grew by {grown} bytes");
 }

@@ -1,5 +1,5 @@
-//! Quotas of users, clients and addresses, as their clients feel them. Times are only ever compared with what they must at least
-//! be, or with a pause that is far longer.
+//! User, client ID and IP quotas, as clients observe them. To stay reliable, durations are only compared with a lower
+//! bound or with a much longer time.
 
 use std::io::{Read as _, Write as _};
 use std::net::TcpStream;
@@ -21,7 +21,7 @@ use crate::support::http::get;
 use crate::support::local_cluster::LocalCluster;
 use crate::support::talk::{Talk, batch_of};
 
-/// Sets a quota, or takes it away.
+/// Sets or removes a quota.
 fn set(talk: &Talk, kind: &str, name: Option<&str>, key: &str, value: Option<f64>) {
     let part = AlterClientQuotasRequestEntityData { entity_type: kind.into(), entity_name: name.map(str::to_owned) };
     let op = OpData { key: key.into(), value: value.unwrap_or_default(), remove: value.is_none() };
@@ -50,14 +50,14 @@ fn millis(ms: i32) -> Duration {
 }
 
 #[test]
-fn a_producer_over_its_quota_is_answered_first_and_then_not_heard_while_others_are() {
+fn producer_over_its_quota_gets_the_response_and_is_then_muted_unlike_other_clients() {
     let broker = Broker::start();
     let [greedy, other] = ["greedy", "other"].map(|id| Talk::named(id, &broker.bootstrap()));
     other.create("t", 1, &[]);
     assert_eq!(produce(&greedy, -1, 400_000).throttle_time_ms, 0, "no quota");
     set(&other, "client-id", Some("greedy"), "producer_byte_rate", Some(20_000.0));
     let is_held = wait_until(|| produce(&greedy, -1, 250_000).throttle_time_ms > 0);
-    assert!(is_held, "the quota does not hold");
+    assert!(is_held, "the quota is not enforced");
     let asked = Instant::now();
     let pause = millis(produce(&greedy, -1, 40_000).throttle_time_ms);
     let answered = Instant::now();
@@ -68,23 +68,23 @@ fn a_producer_over_its_quota_is_answered_first_and_then_not_heard_while_others_a
         let labels = "{resource=\"Produce\",user=\"\",clientId=\"greedy\"}";
         assert!(page.contains(&format!("\n{metric}{labels} ")), "{metric}:\n{page}");
     }
-    assert!(!page.contains("clientId=\"other\""), "only those that a quota holds");
+    assert!(!page.contains("clientId=\"other\""), "only clients with a quota have metrics");
     greedy.ask(&MetadataRequest::default());
-    // The clock of the broker began between these two.
-    assert!(asked.elapsed() >= pause, "heard before {pause:?} were over");
-    assert!(answered - asked < pause + Duration::from_secs(30), "the answer did not wait for the end of the pause");
+    // The broker's throttle time started between `sent_at` and `received_at`.
+    assert!(asked.elapsed() >= pause, "a request was served before the throttle time of {pause:?} ended");
+    assert!(answered - asked < pause + Duration::from_secs(30), "the response was sent before the throttle time ended");
     set(&other, "client-id", Some("greedy"), "producer_byte_rate", None);
-    assert!(wait_until(|| produce(&greedy, -1, 1).throttle_time_ms == 0), "the quota is gone");
+    assert!(wait_until(|| produce(&greedy, -1, 1).throttle_time_ms == 0), "the quota is removed");
 }
 
 #[test]
-fn records_over_a_consumers_quota_come_later_and_none_is_left_out() {
+fn consumer_over_its_quota_is_delayed_and_misses_no_records() {
     let broker = Broker::with(&["quota.window.num=3"]);
     let (slow, other) = (Talk::named("slow", &broker.bootstrap()), Talk::with(&broker.bootstrap()));
     other.create("t", 1, &[]);
     (0..6).for_each(|_| drop(produce(&other, -1, 10_000)));
     set(&other, "client-id", None, "consumer_byte_rate", Some(10_000.0));
-    // The broker hears of the quota a moment later than it is answered.
+    // The broker applies the quota shortly after it responds.
     assert!(wait_until(|| fetch(&slow, 0).throttle_time_ms > 0));
     let mut offset = 0;
     let done = wait_until(|| {
@@ -102,13 +102,13 @@ fn records_over_a_consumers_quota_come_later_and_none_is_left_out() {
 }
 
 #[test]
-fn a_producer_that_wants_no_answers_pauses_too() {
+fn producer_with_acks_0_is_throttled_too() {
     let broker = Broker::with(&["quota.window.num=2"]);
     let (silent, other) = (Talk::named("silent", &broker.bootstrap()), Talk::with(&broker.bootstrap()));
     other.create("t", 1, &[]);
     set(&other, "user", None, "producer_byte_rate", Some(100_000.0));
-    assert!(wait_until(|| produce(&other, -1, 90_000).throttle_time_ms > 0), "all users share nothing but the limit");
-    // A raw socket: what has no answer cannot be awaited.
+    assert!(wait_until(|| produce(&other, -1, 90_000).throttle_time_ms > 0), "the default user quota applies");
+    // Use a raw socket, because a request without a response cannot be awaited.
     let mut stream = TcpStream::connect(broker.bootstrap()).unwrap();
     stream.set_read_timeout(Some(PATIENCE)).unwrap();
     drop(silent);
@@ -122,7 +122,7 @@ fn a_producer_that_wants_no_answers_pauses_too() {
 /// ApiVersions v0: length; API key 18, version 0; correlation id; no client id.
 const HELLO: [u8; 14] = [0, 0, 0, 10, 0, 18, 0, 0, 0, 0, 0, 1, 0xff, 0xff];
 
-/// A produce request with acks=0, as it goes over the wire.
+/// Encodes a Produce request with acks=0, including the length prefix.
 fn without_answer(bytes: usize) -> Vec<u8> {
     use logbus::wire::schema::Message as _;
     let records = Some(batch_of(&vec![b'x'; bytes], TimestampMs::now()).into());
@@ -135,17 +135,17 @@ fn without_answer(bytes: usize) -> Vec<u8> {
 }
 
 #[test]
-fn time_that_the_broker_works_for_a_client_has_its_quota() {
+fn request_percentage_quota_is_enforced() {
     let broker = Broker::start();
     let (busy, other) = (Talk::named("busy", &broker.bootstrap()), Talk::with(&broker.bootstrap()));
     set(&other, "client-id", Some("busy"), "request_percentage", Some(0.000_001));
     let pause = || busy.ask_in(&MetadataRequest::default(), 12).throttle_time_ms;
-    assert!(wait_until(|| pause() > 0), "the quota does not hold");
+    assert!(wait_until(|| pause() > 0), "the quota is not enforced");
     let asked = Instant::now();
     let told = pause();
     assert!((1..=1_000).contains(&told), "{told}");
     pause();
-    assert!(asked.elapsed() >= millis(told), "heard before {told} ms were over");
+    assert!(asked.elapsed() >= millis(told), "a request was served before the throttle time of {told} ms ended");
     assert_eq!(other.ask_in(&MetadataRequest::default(), 12).throttle_time_ms, 0);
 }
 
@@ -155,7 +155,7 @@ fn create(talk: &Talk, name: &str, num_partitions: i32, version: i16) -> CreateT
 }
 
 #[test]
-fn changes_are_counted_by_the_controller_whichever_broker_is_asked() {
+fn controller_mutation_quota_is_shared_across_brokers() {
     const REFUSED: i16 = ErrorCode::ThrottlingQuotaExceeded.code();
     let cluster = LocalCluster::start(3, &["controller.quota.window.num=20"]);
     let brokers: Vec<&str> = cluster.bootstrap().split(',').collect();
@@ -164,13 +164,14 @@ fn changes_are_counted_by_the_controller_whichever_broker_is_asked() {
     assert_eq!(create(first, "before", 100, 7).topics[0].error_code, 0, "no quota");
     set(first, "client-id", Some("builder"), "controller_mutation_rate", Some(1.0));
     let made = create(first, "large", 100, 7);
-    assert_eq!((made.topics[0].error_code, made.throttle_time_ms), (0, 0), "a burst may overdraw it once");
+    assert_eq!((made.topics[0].error_code, made.throttle_time_ms), (0, 0), "a burst may exceed the quota once");
     for talk in [second, third] {
         let refused = create(talk, "refused", 1, 7);
         assert_eq!(refused.topics[0].error_code, REFUSED);
         assert!((40_000..=80_000).contains(&refused.throttle_time_ms), "{}", refused.throttle_time_ms);
     }
-    // These connections pause now. Others of the same client are heard, and a client that does not know the error gets its topic.
+    // These connections are now muted, but new connections of the same client are served. A client whose request
+    // version predates THROTTLING_QUOTA_EXCEEDED still gets its topic.
     let old = create(&Talk::named("builder", brokers[1]), "old", 1, 5);
     assert_eq!(old.topics[0].error_code, 0);
     assert!(old.throttle_time_ms > 0);
@@ -185,7 +186,7 @@ fn changes_are_counted_by_the_controller_whichever_broker_is_asked() {
     assert_eq!(create(&Talk::named("other", brokers[1]), "other", 1, 7).topics[0].error_code, 0);
 }
 
-/// Whether the broker answers on a new connection; not, when it closes it.
+/// Returns `true` if the broker responds on a new connection, and `false` if it closes it.
 fn lets_in(broker: &Broker) -> bool {
     let mut stream = TcpStream::connect(broker.bootstrap()).unwrap();
     stream.set_read_timeout(Some(PATIENCE)).unwrap();
@@ -195,26 +196,26 @@ fn lets_in(broker: &Broker) -> bool {
 }
 
 #[test]
-fn an_address_that_connects_too_fast_is_turned_away_and_its_connections_stay() {
+fn connection_creation_rate_rejects_new_connections_and_keeps_existing_ones() {
     let broker = Broker::with(&["quota.window.num=2"]);
     let talk = Talk::with(&broker.bootstrap());
     set(&talk, "ip", None, "connection_creation_rate", Some(1_000_000.0));
     assert!(wait_until(|| lets_in(&broker)));
     set(&talk, "ip", Some("127.0.0.1"), "connection_creation_rate", Some(1.0));
-    assert!(wait_until(|| !lets_in(&broker)), "nobody is turned away");
+    assert!(wait_until(|| !lets_in(&broker)), "no connection was rejected");
     talk.ask(&MetadataRequest::default());
     set(&talk, "ip", Some("127.0.0.1"), "connection_creation_rate", None);
-    assert!(wait_until(|| lets_in(&broker)), "the default is high");
+    assert!(wait_until(|| lets_in(&broker)), "the high default quota applies again");
 }
 
 #[test]
-fn a_listener_has_its_own_bound_on_connections() {
+fn listener_has_its_own_max_connections() {
     let broker = Broker::with(&["listener.name.plaintext.max.connections=1"]);
     let first = Talk::with(&broker.bootstrap());
     let mut second = TcpStream::connect(broker.bootstrap()).unwrap();
     second.write_all(&HELLO).unwrap();
     second.set_read_timeout(Some(Duration::from_millis(300))).unwrap();
-    assert!(second.read_exact(&mut [0; 4]).is_err(), "there is one place");
+    assert!(second.read_exact(&mut [0; 4]).is_err(), "only one connection is allowed");
     first.ask(&MetadataRequest::default());
     drop(first);
     second.set_read_timeout(Some(PATIENCE)).unwrap();

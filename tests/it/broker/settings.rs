@@ -1,4 +1,4 @@
-//! Settings are honest: each is read somewhere, or says that it does nothing.
+//! Checks that every config is either read by the code or marked as having no effect.
 
 use std::collections::HashSet;
 use std::fs;
@@ -6,11 +6,11 @@ use std::path::{Path, PathBuf};
 
 use logbus::config::{Scope, Setting, table};
 
-/// Where settings take effect; the tools only show them.
+/// Crates in which configs take effect. The tools only display them.
 const ROOMS: [&str; 6] = ["config", "broker", "log", "client", "credentials", "admin"];
 
 #[test]
-fn a_setting_is_read_or_says_that_it_has_no_effect() {
+fn every_config_is_read_or_marked_as_having_no_effect() {
     let code = code(|_| true);
     let getters = getters();
     let quoted: HashSet<&str> = code.split('"').collect();
@@ -20,7 +20,7 @@ fn a_setting_is_read_or_says_that_it_has_no_effect() {
         quoted.contains(name) || getter.is_some_and(|(getter, _)| called.contains(getter.as_str()))
     };
     let has_effect = |setting: &&Setting| !setting.ignored && setting.awaits.is_none();
-    // A topic's setting reads the broker's where the topic has none of its own.
+    // A topic config falls back to its broker synonym if the topic does not override it.
     let lent: Vec<&str> = [Scope::Topic, Scope::Group]
         .into_iter()
         .flat_map(|scope| table::all(scope).filter(has_effect).filter(move |setting| is_read(scope, setting.name)))
@@ -36,18 +36,18 @@ fn a_setting_is_read_or_says_that_it_has_no_effect() {
     }
     assert!(
         silent.is_empty(),
-        "read nowhere: obey them, or mark their rows with `ignored` or `awaits`:\n{}",
+        "never read: implement these configs, or mark them `ignored` or `awaits`:\n{}",
         silent.join("\n")
     );
 }
 
 #[test]
-fn a_setting_that_is_marked_as_having_no_effect_is_read_nowhere() {
+fn configs_marked_as_having_no_effect_are_never_read() {
     // These only list or validate names.
     let lists = [
-        "client/known.rs",
-        "client/guard/losing.rs",
-        "config/relations.rs",
+        "client/known_configs.rs",
+        "client/guard/data_loss.rs",
+        "config/constraints.rs",
         "config/validate.rs",
         "broker/runtime/log_dirs/tiered.rs",
     ];
@@ -78,7 +78,7 @@ fn root() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("src")
 }
 
-/// What runs in those rooms: neither the table, nor its typed getters, nor unit tests.
+/// Returns the source of those crates, without the config table, its typed getters and unit tests.
 fn code(is_wanted: impl Fn(&Path) -> bool) -> String {
     let mut all = String::new();
     let mut folders: Vec<PathBuf> = ROOMS.iter().map(|room| root().join(room)).collect();
@@ -99,13 +99,13 @@ fn code(is_wanted: impl Fn(&Path) -> bool) -> String {
     all
 }
 
-/// The typed getters of the broker's settings: method and setting.
+/// Returns the method name and config name of each typed getter of the broker config.
 fn getters() -> Vec<(String, String)> {
     let text = fs::read_to_string(root().join("config/broker/getters.rs")).unwrap();
     text.lines().filter_map(getter).collect()
 }
 
-/// `    name: Type = kind("setting");`
+/// Parses a line of the form `    name: Type = kind("setting");`.
 fn getter(line: &str) -> Option<(String, String)> {
     let (declared, read) = line.strip_prefix("    ")?.split_once(" = ")?;
     let (name, _) = declared.split_once(": ")?;

@@ -1,4 +1,5 @@
-//! Kafka Streams on logbus: state, changelogs and exactly once, beside a batch computation of the same input.
+//! Kafka Streams on logbus: state stores, changelogs and exactly-once processing, compared with a batch computation
+//! over the same input.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::File;
@@ -11,16 +12,16 @@ use crate::support::harness::{PATIENCE, feed, logbus, wait_until};
 use crate::support::local_cluster::LocalCluster;
 
 const WORDS: [&str; 7] = ["broker", "log", "record", "offset", "leader", "replica", "epoch"];
-/// Lines, impressions and clicks of each third of the input.
+/// Number of lines, impressions and clicks in each third of the input.
 const PART: usize = 600;
-/// How far a click may be from what was shown, in milliseconds.
+/// Join window between a click and an impression, in milliseconds.
 const WITHIN_MS: i64 = 5_000;
 
-/// The application, killed when it is dropped.
+/// The Streams application. Dropping it kills the process.
 struct Application(Child);
 
 impl Application {
-    /// `timeout` is that of its session and of its transactions.
+    /// Starts the application with `timeout` as its session timeout and transaction timeout.
     fn start(libs: &str, cluster: &LocalCluster, directory: &Path, state: &str, timeout: Duration) -> Application {
         let said = File::create(directory.join(format!("{state}.log"))).unwrap();
         let mut command = program(libs, "WordsAndClicks");
@@ -41,7 +42,7 @@ fn line(n: usize) -> String {
     (0..3).map(|i| WORDS[(n * n + i * 3 + n / 5) % WORDS.len()]).collect::<Vec<_>>().join(" ")
 }
 
-/// The key and time of what was shown, and of a click.
+/// Returns the key and timestamp of an impression. `clicked` does the same for a click.
 fn shown(begun: i64, n: usize) -> (usize, i64) {
     (n % 11, begun + n as i64 * 700)
 }
@@ -64,7 +65,7 @@ fn send_part(cluster: &LocalCluster, begun: i64, part: usize) {
     send(cluster, "shows", all().map(|n| keyed(shown(begun, n))));
 }
 
-/// Committed records as `key value`, partition by partition in their order.
+/// Returns the committed records as `key value`, in order within each partition.
 fn read(cluster: &LocalCluster, topic: &str) -> Vec<String> {
     let words = format!("consume {topic} --from-beginning --until end -q -X isolation.level=read_committed");
     let mut command = logbus(words.split_whitespace());
@@ -73,7 +74,7 @@ fn read(cluster: &LocalCluster, topic: &str) -> Vec<String> {
 }
 
 #[test]
-fn a_streams_application_counts_and_joins_exactly_once_though_it_and_a_broker_are_killed() {
+fn streams_application_counts_and_joins_exactly_once_when_it_and_a_broker_are_killed() {
     let Some(libs) = class_path("Kafka Streams") else { return };
     let cluster = LocalCluster::start(3, &["group.initial.rebalance.delay.ms=0"]);
     for topic in ["lines", "shows", "clicks", "counts", "joined"] {
@@ -82,13 +83,13 @@ fn a_streams_application_counts_and_joins_exactly_once_though_it_and_a_broker_ar
     let directory = tempfile::tempdir().unwrap();
     let begun = logbus::model::TimestampMs::now().0 - 3_600_000;
 
-    // What this one leaves behind is waited out.
+    // Use a short timeout, because the test has to wait until this instance's session and transactions expire.
     let first = Application::start(&libs, &cluster, directory.path(), "first", Duration::from_secs(20));
     send_part(&cluster, begun, 0);
     assert!(wait_until(|| !read(&cluster, "counts").is_empty()), "{}", told(directory.path(), "first"));
     send_part(&cluster, begun, 1);
     drop(first);
-    // The second has no state of its own: it reads the changelogs, while the leader of one of them is away.
+    // The second instance has no local state. It restores from the changelogs while the leader of one of them is down.
     cluster.done(&format!("kill {}", cluster.leader("counts", 0)));
     let second = Application::start(&libs, &cluster, directory.path(), "second", PATIENCE);
     send_part(&cluster, begun, 2);

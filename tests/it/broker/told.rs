@@ -1,4 +1,5 @@
-//! What producers and consumers are told of what is not there, not any more, or not yet.
+//! Error codes that producers and consumers get for topics, partitions and producer state that are missing, deleted or
+//! not created yet.
 
 use std::time::Duration;
 
@@ -21,12 +22,12 @@ use crate::support::harness::{Broker, wait_until};
 use crate::support::local_cluster::LocalCluster;
 use crate::support::talk::{Talk, batch_of, code};
 
-/// The last version of Fetch that names topics.
+/// Last Fetch version that identifies topics by name.
 const FETCH_BY_NAME: i16 = 12;
-/// The last version of OffsetCommit and OffsetFetch that does.
+/// Last OffsetCommit and OffsetFetch version that identifies topics by name.
 const OFFSETS_BY_NAME: i16 = 9;
 
-/// A batch of one record of a producer with an id.
+/// Builds a one-record batch with a producer ID.
 fn batch(producer: i64, sequence: i32, transactional: bool) -> Vec<u8> {
     let mut builder = BatchBuilder::new(BuilderOptions {
         producer_id: ProducerId(producer),
@@ -44,7 +45,7 @@ fn topic_id(talk: &Talk, topic: &str) -> Uuid {
     talk.ask(&MetadataRequest { topics: Some(topics), ..Default::default() }).topics[0].topic_id
 }
 
-/// Deletes a topic, and waits until the broker has forgotten it.
+/// Deletes a topic and waits until it is gone from the broker's metadata.
 fn delete(talk: &Talk, topic: &str) {
     let topics = vec![DeleteTopicState { name: Some(topic.to_owned()), ..Default::default() }];
     let answer = talk.ask(&DeleteTopicsRequest { topics, timeout_ms: 30_000, ..Default::default() });
@@ -52,7 +53,7 @@ fn delete(talk: &Talk, topic: &str) {
     assert!(wait_until(|| topic_id(talk, topic) == Uuid::ZERO));
 }
 
-/// Fetches what is not there yet, and waits for it. The error that ends the wait.
+/// Sends a fetch that waits for records, and returns the error that completes it.
 fn wait_for_records(bootstrap: &str, topic: &str, topic_id: Uuid, version: i16) -> ErrorCode {
     let partitions = vec![FetchPartition { partition_max_bytes: 1 << 20, ..Default::default() }];
     let (by_name, topic_id) = if version <= FETCH_BY_NAME { (topic, Uuid::ZERO) } else { ("", topic_id) };
@@ -63,24 +64,24 @@ fn wait_for_records(bootstrap: &str, topic: &str, topic_id: Uuid, version: i16) 
 }
 
 #[test]
-fn a_fetch_that_waits_for_a_topic_that_is_deleted_is_told_so() {
+fn delayed_fetch_of_a_deleted_topic_gets_an_unknown_topic_error() {
     let broker = Broker::with(&["auto.create.topics.enable=false"]);
     let talk = Talk::with(&broker.bootstrap());
     for version in [FETCH_BY_NAME, FETCH_BY_NAME + 1] {
         talk.create("t", 1, &[]);
         let (at, id) = (broker.bootstrap(), topic_id(&talk, "t"));
         let waits = std::thread::spawn(move || wait_for_records(&at, "t", id, version));
-        // Whether it waits by then or not, it must not be told of a disk.
+        // Whether or not the fetch is already waiting, it must not get a storage error.
         std::thread::sleep(Duration::from_millis(200));
         delete(&talk, "t");
         let told = waits.join().unwrap();
         assert!(matches!(told, ErrorCode::UnknownTopicOrPartition | ErrorCode::UnknownTopicId), "{version}: {told}");
     }
-    assert!(!broker.log().contains("disk fault"), "{}", broker.log());
+    assert!(!broker.log().contains("storage error"), "{}", broker.log());
 }
 
 #[test]
-fn a_fetch_that_waits_for_a_partition_that_moves_away_is_sent_after_it() {
+fn delayed_fetch_of_a_reassigned_partition_gets_not_leader() {
     let cluster = LocalCluster::start(3, &[]);
     let brokers = cluster.metadata().unwrap().brokers;
     let talk = Talk::with(&brokers.values().next().unwrap().address());
@@ -98,7 +99,7 @@ fn a_fetch_that_waits_for_a_partition_that_moves_away_is_sent_after_it() {
 }
 
 #[test]
-fn what_overtakes_a_producers_first_batch_is_sent_back_until_that_is_there() {
+fn batch_that_overtakes_a_producers_first_batch_is_rejected_until_that_one_arrives() {
     let broker = Broker::start();
     let talk = Talk::with(&broker.bootstrap());
     talk.create("t", 1, &[]);
@@ -107,7 +108,7 @@ fn what_overtakes_a_producers_first_batch_is_sent_back_until_that_is_there() {
         let taken = talk.produce("t", 0, batch(7, sequence, false));
         assert_eq!((code(&taken), taken.base_offset), (ErrorCode::None, i64::from(sequence)));
     }
-    // Where records stood, and went, a producer may have been forgotten with them.
+    // After records are deleted, a producer's state may have been removed with them, so any sequence is accepted.
     let partitions = vec![DeleteRecordsPartition { partition_index: 0, offset: -1 }];
     let topics = vec![DeleteRecordsTopic { name: "t".into(), partitions }];
     assert_eq!(talk.ask(&DeleteRecordsRequest { topics, timeout_ms: 30_000 }).topics[0].partitions[0].error_code, 0);
@@ -115,12 +116,12 @@ fn what_overtakes_a_producers_first_batch_is_sent_back_until_that_is_there() {
 }
 
 #[test]
-fn a_transactional_batch_that_nobody_could_end_stops_no_reader() {
+fn transactional_batch_without_a_transactional_id_does_not_block_consumers() {
     let broker = Broker::start();
     let talk = Talk::with(&broker.bootstrap());
     talk.create("t", 1, &[]);
     let refused = talk.produce("t", 0, batch(7, 0, true));
-    assert_eq!(code(&refused), ErrorCode::TransactionalIdAuthorizationFailed, "it has no transactional id");
+    assert_eq!(code(&refused), ErrorCode::TransactionalIdAuthorizationFailed, "the request has no transactional ID");
     assert_eq!(code(&talk.produce("t", 0, batch_of(b"v", TimestampMs::now()))), ErrorCode::None);
     let there = talk.fetch("t", 0, 0);
     assert_eq!((there.high_watermark, there.last_stable_offset), (1, 1));
@@ -133,11 +134,11 @@ fn commit(talk: &Talk, offset: i64) {
         OffsetCommitRequest { group_id: "g".into(), generation_id_or_member_epoch: -1, topics, ..Default::default() };
     let find = FindCoordinatorRequest { coordinator_keys: vec!["g".into()], ..Default::default() };
     let done = || {
-        // The first one who looks for a coordinator has its topic made.
+        // The first FindCoordinator request creates the offsets topic.
         talk.ask(&find);
         talk.ask_in(&request, OFFSETS_BY_NAME).topics[0].partitions[0].error_code == 0
     };
-    assert!(wait_until(done), "the coordinator is there soon");
+    assert!(wait_until(done), "the coordinator becomes available");
 }
 
 fn committed(talk: &Talk) -> i64 {
@@ -150,12 +151,12 @@ fn committed(talk: &Talk) -> i64 {
         found = answer.topics.first().map_or(-2, |topic| topic.partitions[0].committed_offset);
         answer.error_code == 0
     };
-    assert!(wait_until(is_told), "the coordinator is there soon");
+    assert!(wait_until(is_told), "the coordinator becomes available");
     found
 }
 
 #[test]
-fn a_group_begins_anew_in_a_topic_that_was_made_anew() {
+fn recreated_topic_has_no_committed_offsets() {
     let mut broker = Broker::with(&["auto.create.topics.enable=false"]);
     let talk = Talk::with(&broker.bootstrap());
     talk.create("t", 1, &[]);
@@ -165,7 +166,7 @@ fn a_group_begins_anew_in_a_topic_that_was_made_anew() {
     talk.create("t", 1, &[]);
     assert_eq!(committed(&talk), -1);
     commit(&talk, 3);
-    // The start replays the life of both topics.
+    // The restart replays the history of both topics.
     broker.terminate();
     broker.start_again();
     let talk = Talk::with(&broker.bootstrap());

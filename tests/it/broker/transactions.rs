@@ -1,4 +1,4 @@
-//! Transactions: what they wrote is seen once, whole, or not at all.
+//! Transactions: their records are visible exactly once and atomically, or not at all.
 
 use logbus::model::{ErrorCode, ProducerEpoch, ProducerId, Sequence, TimestampMs};
 use logbus::wire::batch::{BatchBuilder, BuilderOptions, RecordToWrite};
@@ -17,9 +17,9 @@ use crate::support::talk::Talk;
 
 /// The last version of AddPartitionsToTxn that producers send.
 const BY_PRODUCER: i16 = 3;
-/// The last version of Produce whose producers name partitions before.
+/// Last Produce version in which the producer must add partitions to the transaction first.
 const NAMED_BEFORE: i16 = 11;
-/// A version of Produce by which partitions join, and the one of EndTxn that goes with it.
+/// A Produce version that adds partitions to the transaction implicitly, and the matching EndTxn version.
 const JOINING: (i16, i16) = (12, 5);
 
 fn tool(broker: &Broker, words: &str) -> Ran {
@@ -32,10 +32,10 @@ fn json(broker: &Broker, words: &str) -> Value {
     serde_json::from_str::<Value>(&told.out).unwrap()["data"].take()
 }
 
-/// A producer that has begun.
+/// Initializes a transactional producer.
 fn begin(talk: &Talk, id: &str, timeout_ms: i32) -> InitProducerIdResponse {
     let find = FindCoordinatorRequest { key_type: 1, coordinator_keys: vec![id.to_owned()], ..Default::default() };
-    // The first one who looks for a coordinator has its topic made.
+    // The first FindCoordinator request creates the transaction state topic.
     assert!(wait_until(|| talk.ask(&find).coordinators[0].error_code == 0));
     let request = InitProducerIdRequest {
         transactional_id: Some(id.to_owned()),
@@ -50,7 +50,7 @@ fn begin(talk: &Talk, id: &str, timeout_ms: i32) -> InitProducerIdResponse {
     begun
 }
 
-/// Has partition 0 of topic `t` join the producer's transaction.
+/// Adds partition 0 of topic `t` to the producer's transaction.
 fn join(talk: &Talk, id: &str, producer: &InitProducerIdResponse) -> ErrorCode {
     add_partition(talk, id, producer, 0)
 }
@@ -80,7 +80,7 @@ fn codes(answer: &ProduceResponse) -> Vec<ErrorCode> {
     answer.responses[0].partition_responses.iter().map(|p| ErrorCode::from_code(p.error_code)).collect()
 }
 
-/// A record for each of some partitions of topic `t`, with its sequence there.
+/// Builds a request with one record for each given partition of topic `t` and sequence number.
 fn produce(id: &str, producer: &InitProducerIdResponse, records: &[(i32, i32)]) -> ProduceRequest {
     let partition = |&(index, sequence): &(i32, i32)| PartitionProduceData {
         index,
@@ -114,7 +114,7 @@ fn end(talk: &Talk, id: &str, producer: &InitProducerIdResponse, committed: bool
 }
 
 #[test]
-fn a_java_program_copies_each_record_once_though_every_third_transaction_is_aborted() {
+fn java_program_copies_each_record_once_when_every_third_transaction_aborts() {
     let Some(libs) = class_path("Java consume-transform-produce") else { return };
     let broker = Broker::with(&["group.initial.rebalance.delay.ms=0"]);
     let talk = Talk::with(&broker.bootstrap());
@@ -137,13 +137,13 @@ fn a_java_program_copies_each_record_once_though_every_third_transaction_is_abor
     let mut expected: Vec<String> = (0..2_000).map(|n| format!("V{n}")).collect();
     expected.sort();
     assert_eq!(read("read_committed"), expected);
-    assert!(read("read_uncommitted").len() > 2_000, "what was aborted is there, and hidden");
+    assert!(read("read_uncommitted").len() > 2_000, "aborted records are in the log, but hidden from read_committed");
     let behind = json(&broker, "lag copies-to --sample 0s");
     assert!(!behind.to_string().contains("\"lag\":1"), "{behind}");
 }
 
 #[test]
-fn an_open_transaction_holds_readers_back_until_it_is_ended_or_has_taken_too_long() {
+fn open_transaction_holds_back_the_lso_until_it_ends_or_times_out() {
     let broker = Broker::with(&["transaction.abort.timed.out.transaction.cleanup.interval.ms=100"]);
     let talk = Talk::with(&broker.bootstrap());
     talk.create("t", 1, &[]);
@@ -152,7 +152,11 @@ fn an_open_transaction_holds_readers_back_until_it_is_ended_or_has_taken_too_lon
         (there.last_stable_offset, there.high_watermark)
     };
     let producer = begin(&talk, "patient", 60_000);
-    assert_eq!(write(&talk, "patient", &producer, 0), ErrorCode::TransactionAbortable, "nobody named the partition");
+    assert_eq!(
+        write(&talk, "patient", &producer, 0),
+        ErrorCode::TransactionAbortable,
+        "the partition was not added to the transaction"
+    );
     assert_eq!(join(&talk, "patient", &producer), ErrorCode::None);
     assert_eq!(write(&talk, "patient", &producer, 0), ErrorCode::None);
     assert_eq!(stable(), (0, 1));
@@ -163,7 +167,7 @@ fn an_open_transaction_holds_readers_back_until_it_is_ended_or_has_taken_too_lon
 
     let hasty = begin(&talk, "hasty", 1);
     assert_eq!(join(&talk, "hasty", &hasty), ErrorCode::None);
-    // It may be over by now.
+    // The transaction may already have timed out.
     write(&talk, "hasty", &hasty, 0);
     assert!(wait_until(|| json(&broker, "transactions describe hasty")[0]["state"] == "CompleteAbort"));
     assert_eq!(end(&talk, "hasty", &hasty, true), ErrorCode::ProducerFenced);
@@ -172,7 +176,7 @@ fn an_open_transaction_holds_readers_back_until_it_is_ended_or_has_taken_too_lon
 }
 
 #[test]
-fn a_transaction_outlives_a_kill_of_its_coordinator_and_a_second_producer_ends_it() {
+fn transaction_survives_a_coordinator_kill_and_a_second_producer_aborts_it() {
     let mut broker = Broker::start();
     let talk = Talk::with(&broker.bootstrap());
     talk.create("t", 1, &[]);
@@ -191,7 +195,7 @@ fn a_transaction_outlives_a_kill_of_its_coordinator_and_a_second_producer_ends_i
 }
 
 #[test]
-fn a_batch_does_not_overtake_one_that_waits_for_the_word_of_a_coordinator() {
+fn batch_does_not_overtake_one_that_waits_for_coordinator_verification() {
     let broker = Broker::start();
     let talk = Talk::with(&broker.bootstrap());
     talk.create("t", 2, &[]);
@@ -199,7 +203,7 @@ fn a_batch_does_not_overtake_one_that_waits_for_the_word_of_a_coordinator() {
         let id = format!("pipelined-{n}");
         let producer = begin(&talk, &id, 60_000);
         assert_eq!(write_in(&talk, JOINING.0, &id, &producer, 0), ErrorCode::None);
-        // Partition 1 joins by the first, which has the earlier batch of partition 0 as well.
+        // The first request adds partition 1 to the transaction, and also carries the earlier batch of partition 0.
         let (first, second) = (produce(&id, &producer, &[(0, 1), (1, 0)]), produce(&id, &producer, &[(0, 2)]));
         let answers = talk.ask_both_in([&first, &second], JOINING.0);
         let told: Vec<ErrorCode> = answers.iter().flat_map(codes).collect();
@@ -208,7 +212,7 @@ fn a_batch_does_not_overtake_one_that_waits_for_the_word_of_a_coordinator() {
 }
 
 #[test]
-fn a_transaction_that_begins_while_the_last_one_still_ends_is_taken() {
+fn transaction_can_begin_while_the_previous_one_is_completing() {
     let broker = Broker::start();
     let talk = Talk::with(&broker.bootstrap());
     talk.create("t", 1, &[]);
@@ -254,7 +258,7 @@ fn a_marker_that_one_partition_rejects_is_written_once_to_the_others() {
 
 #[test]
 fn a_stuck_marker_does_not_delay_other_transactions_between_the_same_brokers() {
-    // No timeout may end the wait of the first marker.
+    // The first marker must stay pending, so no timeout may expire.
     let settings = [
         "request.timeout.ms=600000",
         "broker.session.timeout.ms=600000",

@@ -1,12 +1,12 @@
-//! Every message beside another implementation of Kafka's schemas: the same defaults, byte for byte, in every version
-//! that both know, and each reads what the other wrote.
+//! Compares every message with an independent implementation of Kafka's schemas. In every version that both support,
+//! the defaults must encode to the same bytes, and each side must decode the other's output.
 
 use bytes::BytesMut;
 use kafka_protocol::protocol::{Decodable, Encodable, Message as Oracle};
 use logbus::wire::codec::Reader;
 use logbus::wire::schema::Message;
 
-/// Compares one message; gives the number of versions compared.
+/// Compares one message and returns the number of versions compared.
 fn agree<M, O>() -> usize
 where
     M: Message + PartialEq + std::fmt::Debug,
@@ -19,7 +19,7 @@ where
         }
         let ours = M::default().to_bytes(version);
         let mut theirs = BytesMut::new();
-        // A default that is not legal in some version (a null where the schema has none) is not a difference.
+        // Skip a default that is invalid in this version (a null in a non-nullable field).
         if O::default().encode(&mut theirs, version).is_err() {
             continue;
         }
@@ -45,7 +45,7 @@ macro_rules! pairs {
 }
 
 #[test]
-fn every_message_encodes_as_another_implementation_does() {
+fn every_message_encodes_as_in_an_independent_implementation() {
     let compared = pairs! {
         produce::ProduceRequest, produce::ProduceResponse;
         fetch::FetchRequest, fetch::FetchResponse;
@@ -133,7 +133,7 @@ fn every_message_encodes_as_another_implementation_does() {
     }
 }
 
-/// Reads and writes one line of Apache Kafka's.
+/// Decodes and re-encodes one message written by Apache Kafka.
 fn as_kafka<M: Message>(version: i16, bytes: &[u8], json: &str) {
     let mut input = Reader::new(bytes::Bytes::copy_from_slice(bytes));
     let message = M::read(&mut input, version).unwrap_or_else(|e| panic!("{} {version}: {e}", M::NAME));
@@ -142,8 +142,8 @@ fn as_kafka<M: Message>(version: i16, bytes: &[u8], json: &str) {
     assert_eq!(message.to_bytes(version), bytes, "{} version {version}", M::NAME);
 }
 
-/// `tests/golden/kafka-messages.tsv` has what Apache Kafka 4.4.0 writes in the versions that are newer than the other
-/// implementation: message, version, bytes, and the same as JSON.
+/// `tests/golden/kafka-messages.tsv` contains Apache Kafka 4.4.0's output for the versions that the other
+/// implementation does not support yet. Its columns are message, version, bytes and JSON.
 #[test]
 fn messages_new_in_kafka_4_4_are_read_and_written_as_kafka_does() {
     use logbus::wire::messages as m;

@@ -1,7 +1,8 @@
-//! `kafka-dump-log` prints what Kafka's own tool prints.
+//! Checks that `kafka-dump-log` prints the same output as Kafka's tool.
 //!
-//! `tests/golden/dump-log` holds files that an Apache Kafka 4.3.1 broker wrote (v0 and v1: its record builder), the command
-//! lines in `cases.txt`, and in `expected` the standard output and then the standard error of 4.4.0's tool, paths shortened.
+//! `tests/golden/dump-log` contains files written by an Apache Kafka 4.3.1 broker (for v0 and v1, by its record
+//! builder). `cases.txt` lists the command lines. `expected` has the stdout and then the stderr of the 4.4.0 tool, with
+//! shortened paths.
 
 use std::fs;
 use std::path::Path;
@@ -12,7 +13,7 @@ use logbus::cli::kafka::node::dump_log;
 const FOLDER: &str = "tests/golden/dump-log/";
 
 #[test]
-fn every_golden_case_is_byte_for_byte_what_kafka_prints() {
+fn every_golden_case_matches_kafkas_output() {
     let here = std::env::current_dir().unwrap();
     let prefix = format!("{}/{FOLDER}", here.display());
     let cases = fs::read_to_string(Path::new(FOLDER).join("cases.txt")).unwrap();

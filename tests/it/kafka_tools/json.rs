@@ -1,5 +1,5 @@
-//! `LOGBUS_OUTPUT=json` and `LOGBUS_STRICT=1`: every Kafka-named tool has a JSON form, with the fields that
-//! `docs/kafka-tools.md` names, and an exit code that tells the truth.
+//! `LOGBUS_OUTPUT=json` and `LOGBUS_STRICT=1`: every Kafka-named tool has JSON output with the fields listed in
+//! `docs/kafka-tools.md`, and an exit code that reflects the result.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
@@ -13,7 +13,7 @@ use serde_json::{Value, json};
 use crate::support::apache_kafka::ApacheKafka;
 use crate::support::harness::{Broker, Ran, feed, logbus, repository};
 
-/// The fields of each kind of each tool, as the page has them; with `true` those that are in every row.
+/// Returns the documented fields for each tool and kind. The value is `true` if the field is required in every row.
 fn documented() -> BTreeMap<(String, String), BTreeMap<String, bool>> {
     let page = fs::read_to_string(repository().join("docs/kafka-tools.md")).unwrap();
     let words = |cell: &str| cell.split('`').skip(1).step_by(2).map(str::to_owned).collect::<Vec<String>>();
@@ -31,15 +31,15 @@ fn documented() -> BTreeMap<(String, String), BTreeMap<String, bool>> {
 }
 
 #[test]
-fn every_tool_has_a_json_form_and_the_page_describes_it() {
+fn every_json_kind_of_every_tool_is_documented() {
     let declared: BTreeSet<(String, String)> = kafka::tools()
         .flat_map(|tool| tool.kinds.iter().map(|kind| (tool.name.to_owned(), (*kind).to_owned())))
         .collect();
     let described: BTreeSet<(String, String)> = documented().into_keys().collect();
-    assert_eq!(declared, described, "docs/kafka-tools.md has a row a kind");
+    assert_eq!(declared, described, "docs/kafka-tools.md has one row per kind");
 }
 
-/// Runs a line as a script would that has set both variables; `@B` stands for the cluster.
+/// Runs a command line with both variables set. `@B` is replaced by the bootstrap server option.
 fn run(broker: &str, line: &str, input: &str) -> Ran {
     let logs = tempfile::tempdir().unwrap();
     let line = line.replace("@B", &format!("--bootstrap-server {broker}"));
@@ -47,7 +47,7 @@ fn run(broker: &str, line: &str, input: &str) -> Ran {
     feed(command.env("LOGBUS_OUTPUT", "json").env("LOGBUS_STRICT", "1").env("LOG_DIR", logs.path()), input)
 }
 
-/// Checks documents of a tool against the page, and gives their kinds.
+/// Validates a tool's JSON documents against the docs and returns their kinds.
 fn check(line: &str, ran: &Ran, page: &BTreeMap<(String, String), BTreeMap<String, bool>>) -> Vec<String> {
     let tool = line.split_whitespace().next().unwrap();
     let form = kafka::find(tool).unwrap();
@@ -61,7 +61,8 @@ fn check(line: &str, ran: &Ran, page: &BTreeMap<(String, String), BTreeMap<Strin
     for document in documents {
         let is_bare = document.get("schema").is_none();
         let (kind, data) = match is_bare {
-            // Lines of records and of batches are what the native commands print, events those of verifiable clients.
+            // Record and batch lines use the format of the native commands, and events that of Kafka's verifiable
+            // clients.
             true => {
                 let other = if form.kinds == ["event"] { "event" } else { "record" };
                 (document.get("kind").map_or(other, |kind| kind.as_str().unwrap()).to_owned(), document.clone())
@@ -76,7 +77,9 @@ fn check(line: &str, ran: &Ran, page: &BTreeMap<(String, String), BTreeMap<Strin
             assert!(data.as_array().is_some_and(|lines| lines.iter().all(Value::is_string)), "{line}: {data}");
             continue;
         }
-        let fields = page.get(&(tool.to_owned(), kind.clone())).unwrap_or_else(|| panic!("{line} gives {kind}"));
+        let fields = page
+            .get(&(tool.to_owned(), kind.clone()))
+            .unwrap_or_else(|| panic!("{line} printed the undocumented kind {kind}"));
         let rows = match data {
             Value::Array(rows) => rows,
             one => vec![one],
@@ -87,14 +90,14 @@ fn check(line: &str, ran: &Ran, page: &BTreeMap<(String, String), BTreeMap<Strin
             let missing: Vec<_> = fields.iter().filter(|(name, always)| **always && !there.contains(name)).collect();
             assert!(
                 unknown.is_empty() && missing.is_empty(),
-                "{line}: not on the page {unknown:?}, not there {missing:?}"
+                "{line}: undocumented fields {unknown:?}, missing fields {missing:?}"
             );
         }
     }
     kinds
 }
 
-/// A line, what its stdin has, how it ends, and the kinds that it gives.
+/// A command line with its stdin, expected exit code and expected kinds.
 struct Case {
     line: &'static str,
     input: &'static str,
@@ -254,9 +257,9 @@ const CASES: &[Case] = &[
     case("kafka-server-start --version", 0, &["text"]),
     case("kafka-server-start /nowhere", 1, &[]),
     case("kafka-server-start", 2, &[]),
-    // What the process comes to is in the file.
+    // The daemon's own result goes to its log file.
     case("kafka-server-start -daemon /nowhere", 0, &["actions"]),
-    // Nobody has this id.
+    // No node has this ID.
     case("kafka-server-stop --node-id=2000000000", 1, &["actions"]),
     case("kafka-acls @B --list", 1, &[]),
     case("kafka-delegation-tokens @B --describe --command-config @D/empty.properties", 1, &[]),
@@ -267,8 +270,8 @@ const CASES: &[Case] = &[
     case("kafka-topics @B --delete --topic plain", 0, &["actions"]),
 ];
 
-/// Kinds that only a cluster with an authorizer, with logins or with share groups has, or one of several brokers; and those
-/// of a tool that never ends.
+/// Kinds that [`CASES`] cannot produce. They need an authorizer, authentication, share groups or several brokers, or
+/// come from a tool that never exits.
 const ELSEWHERE: &[(&str, &str)] = &[
     ("kafka-acls", "acls"),
     ("kafka-acls", "actions"),
@@ -288,7 +291,7 @@ const ELSEWHERE: &[(&str, &str)] = &[
 ];
 
 #[test]
-fn every_tool_answers_as_json_and_ends_with_a_code_that_is_true() {
+fn every_tool_prints_json_and_exits_with_a_strict_code() {
     let broker = Broker::start();
     let scratch = tempfile::tempdir().unwrap();
     files(scratch.path(), &broker);
@@ -328,7 +331,7 @@ fn every_tool_answers_as_json_and_ends_with_a_code_that_is_true() {
     }
 }
 
-/// What Apache Kafka serves and logbus does not.
+/// Cases for features that Apache Kafka supports and logbus does not.
 const KAFKA_CASES: &[Case] = &[
     case("kafka-topics @B --create --topic t", 0, &["actions"]),
     case("kafka-acls @B --add --topic t --allow-principal User:a --operation Read", 0, &["actions"]),
@@ -373,7 +376,7 @@ const KAFKA_CASES: &[Case] = &[
 ];
 
 #[test]
-fn what_only_apache_kafka_serves_has_its_form_too() {
+fn features_of_apache_kafka_only_have_json_output_too() {
     let settings = [
         "authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer",
         "super.users=User:ANONYMOUS",
@@ -381,7 +384,7 @@ fn what_only_apache_kafka_serves_has_its_form_too() {
         "share.coordinator.state.topic.min.isr=1",
         "share.coordinator.state.topic.num.partitions=1",
     ];
-    let test = "what_only_apache_kafka_serves_has_its_form_too";
+    let test = "features_of_apache_kafka_only_have_json_output_too";
     let Some(kafka) = ApacheKafka::start_in(test, tempfile::tempdir().unwrap(), &settings) else { return };
     let page = documented();
     for Case { line, input, exit, kinds } in KAFKA_CASES {
@@ -394,7 +397,7 @@ fn what_only_apache_kafka_serves_has_its_form_too() {
 }
 
 #[test]
-fn a_tool_that_never_ends_tells_as_it_goes() {
+fn long_running_tool_streams_json_lines() {
     let broker = Broker::start();
     let made = run(&broker.bootstrap(), "kafka-topics @B --create --topic t --partitions 1", "");
     assert_eq!(made.code, 0, "{}", made.err);
@@ -415,7 +418,7 @@ fn a_tool_that_never_ends_tells_as_it_goes() {
     assert_eq!((&first["data"]["topic"], &first["data"]["partitions"]), (&json!("t"), &json!(1)), "{first}");
 }
 
-/// The files that the lines name.
+/// Writes the files that the cases refer to.
 fn files(dir: &Path, broker: &Broker) {
     let write = |name: &str, text: &str| fs::write(dir.join(name), text).unwrap();
     let moves = |partition: i32| {
@@ -445,7 +448,7 @@ fn files(dir: &Path, broker: &Broker) {
 }
 
 #[test]
-fn strictness_and_form_go_alone_too_and_change_nothing_else() {
+fn strict_mode_and_json_output_work_independently() {
     let line = ["kafka-consumer-groups", "--bootstrap-server", "127.0.0.1:1", "--list"];
     let run = |variables: &[(&str, &str)]| {
         let mut command = logbus(line);

@@ -1,4 +1,4 @@
-//! The perf tools under Kafka's names, against a running broker: what they print, count, send and leave behind.
+//! Runs the Kafka-named perf tools against a broker and checks their output, counts, records and commits.
 
 use std::process::Output;
 
@@ -32,7 +32,7 @@ fn create(broker: &Broker, topic: &str, partitions: u32) {
     done(&format!("topics create {topic} -p {partitions} -b {}", broker.bootstrap()));
 }
 
-/// Every number as `N`, so that what was measured does not matter.
+/// Replaces every number with `N`, so that measured values do not matter.
 fn shape(line: &str) -> String {
     let mut shape = String::new();
     for c in line.chars() {
@@ -46,14 +46,14 @@ fn shape(line: &str) -> String {
 }
 
 #[test]
-fn the_producer_test_sends_its_records_and_sums_up() {
+fn producer_perf_test_sends_records_and_prints_a_summary() {
     let broker = Broker::start();
     let at = broker.bootstrap();
     create(&broker, "load", 3);
     let out = done(&format!(
         "kafka-producer-perf-test --bootstrap-server {at} --topic load --num-records 20000 --record-size 100 --throughput -1"
     ));
-    // A slow machine has lines for its intervals before.
+    // On a slow machine, interval reports precede the summary.
     let last = out.lines().last().unwrap();
     assert!(last.starts_with("20000 records sent, "), "{out}");
     assert_eq!(
@@ -66,7 +66,7 @@ fn the_producer_test_sends_its_records_and_sums_up() {
 }
 
 #[test]
-fn the_producer_test_sends_the_bytes_that_kafkas_sends() {
+fn producer_perf_test_sends_the_same_bytes_as_kafkas() {
     let broker = Broker::start();
     let at = broker.bootstrap();
     create(&broker, "load", 1);
@@ -85,7 +85,7 @@ fn the_producer_test_sends_the_bytes_that_kafkas_sends() {
 }
 
 #[test]
-fn a_warm_up_is_counted_apart() {
+fn warmup_records_are_reported_separately() {
     let broker = Broker::start();
     create(&broker, "load", 1);
     let out = done(&format!(
@@ -101,7 +101,7 @@ fn a_warm_up_is_counted_apart() {
 }
 
 #[test]
-fn a_producer_test_that_cannot_deliver_says_so_once_and_fails() {
+fn producer_perf_test_reports_a_delivery_failure_once_and_fails() {
     let broker = Broker::with(&["auto.create.topics.enable=false", "min.insync.replicas=1"]);
     let at = broker.bootstrap();
     let words = "--num-records 1000 --record-size 10 --throughput -1";
@@ -113,7 +113,7 @@ fn a_producer_test_that_cannot_deliver_says_so_once_and_fails() {
 }
 
 #[test]
-fn a_producer_test_in_transactions_ends_each_of_them() {
+fn transactional_producer_perf_test_commits_every_transaction() {
     let broker = Broker::start();
     create(&broker, "load", 3);
     let at = broker.bootstrap();
@@ -126,7 +126,7 @@ fn a_producer_test_in_transactions_ends_each_of_them() {
 }
 
 #[test]
-fn the_consumer_test_reads_whole_polls_and_commits_what_it_read() {
+fn consumer_perf_test_reads_whole_polls_and_commits_them() {
     let broker = Broker::start();
     let at = broker.bootstrap();
     create(&broker, "load", 3);
@@ -170,7 +170,7 @@ fn the_console_consumer_commits_only_what_it_printed() {
         out.lines().map(str::to_owned).collect::<Vec<_>>()
     };
     let mut all = read(100);
-    // With a record lost to the first run this would wait for it.
+    // This would hang if the first run had committed a record that it did not print.
     all.extend(read(200));
     all.sort_unstable();
     all.dedup();
@@ -178,7 +178,7 @@ fn the_console_consumer_commits_only_what_it_printed() {
 }
 
 #[test]
-fn a_consumer_test_without_records_warns_and_ends_well() {
+fn consumer_perf_test_without_records_warns_and_succeeds() {
     let address = format!("127.0.0.1:{}", free_port());
     for options in ["--topic t", "--include t"] {
         let ran = run(&format!(
@@ -199,7 +199,7 @@ fn a_consumer_test_without_records_warns_and_ends_well() {
 }
 
 #[test]
-fn latencies_are_measured_from_end_to_end_on_a_topic_that_is_made_for_it() {
+fn e2e_latency_creates_its_topic_and_reports_latencies() {
     let broker = Broker::start();
     let at = broker.bootstrap();
     let out = done(&format!(
@@ -219,7 +219,7 @@ fn latencies_are_measured_from_end_to_end_on_a_topic_that_is_made_for_it() {
 }
 
 #[test]
-fn the_tools_run_by_their_own_names() {
+fn tools_run_through_symlinks_with_their_names() {
     let directory = tempfile::tempdir().unwrap();
     for name in ["kafka-producer-perf-test", "kafka-consumer-perf-test.sh", "kafka-e2e-latency.sh"] {
         let link = directory.path().join(name);

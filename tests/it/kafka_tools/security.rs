@@ -1,5 +1,4 @@
-//! The commands about rights and transactions, against an Apache Kafka that has an authorizer and a coordinator of
-//! transactions.
+//! ACL and transaction commands, run against an Apache Kafka with an authorizer and a transaction coordinator.
 
 use serde_json::Value;
 
@@ -31,8 +30,8 @@ fn json(kafka: &ApacheKafka, words: &str) -> Value {
 }
 
 #[test]
-fn rights_are_given_seen_and_taken_in_both_dialects() {
-    let Some(kafka) = kafka("rights_are_given_seen_and_taken_in_both_dialects") else { return };
+fn native_and_kafka_named_tools_add_list_and_remove_acls() {
+    let Some(kafka) = kafka("native_and_kafka_named_tools_add_list_and_remove_acls") else { return };
     assert_eq!(
         done(&kafka, "acls add --topic clicks --allow User:alice --operation read --dry-run"),
         "would add allow User:alice Read on topic clicks\nNothing was changed: leave out --dry-run to add.\n"
@@ -58,7 +57,7 @@ fn rights_are_given_seen_and_taken_in_both_dialects() {
          \t(principal=User:alice, host=*, operation=READ, permissionType=ALLOW)\n\
          \t(principal=User:alice, host=*, operation=DESCRIBE, permissionType=ALLOW)\n\n"
     );
-    // The question is answered on standard input, and anything but y is a no.
+    // The prompt reads standard input, and anything other than y means no.
     let ask = |answer: &str| {
         let words =
             format!("kafka-acls {server} --remove --topic clicks --allow-principal User:alice --operation read");
@@ -78,13 +77,16 @@ fn rights_are_given_seen_and_taken_in_both_dialects() {
     assert_eq!(done(&kafka, "acls remove --topic clicks --principal User:bob --yes").lines().count(), 3);
     assert_eq!(json(&kafka, "acls list --topic clicks").as_array().unwrap().len(), 1);
     let wrong = run(&kafka, "acls add --topic clicks --allow User:alice --operation idempotent-write");
-    assert_eq!((wrong.code, wrong.err.starts_with("error: a topic has no operation idempotent-write")), (2, true));
+    assert_eq!(
+        (wrong.code, wrong.err.starts_with("error: a topic does not support the operation idempotent-write")),
+        (2, true)
+    );
 }
 
-/// `plan`, `apply` and `export` with the part of a file that is about rights.
+/// Runs `plan`, `apply` and `export` on the ACL section of a manifest.
 #[test]
-fn declared_rights_are_applied_once_and_exported_as_they_are_and_taken_only_by_pruning() {
-    let Some(kafka) = kafka("declared_rights") else { return };
+fn manifest_acls_are_applied_once_exported_unchanged_and_deleted_only_by_prune() {
+    let Some(kafka) = kafka("manifest_acls") else { return };
     let dir = tempfile::tempdir().unwrap();
     let write = |name: &str, text: &str| {
         std::fs::write(dir.path().join(name), text).unwrap();
@@ -98,8 +100,8 @@ fn declared_rights_are_applied_once_and_exported_as_they_are_and_taken_only_by_p
     );
     let plan = run(&kafka, &format!("plan -f {file}"));
     assert!(plan.code == 5 && plan.out.ends_with("5 to create, 0 to change, 0 to delete\n"), "{}", plan.out);
-    assert!(done(&kafka, &format!("apply -f {file}")).ends_with("done: 5 of 5 changes\n"));
-    assert_eq!(done(&kafka, &format!("apply -f {file}")), "Nothing has to change.\n");
+    assert!(done(&kafka, &format!("apply -f {file}")).ends_with("applied 5 of 5 changes\n"));
+    assert_eq!(done(&kafka, &format!("apply -f {file}")), "No changes are needed.\n");
     assert_eq!(
         done(&kafka, "export --only acls").split_once("acls:\n").unwrap().1,
         "  User:alice:
@@ -119,7 +121,7 @@ fn declared_rights_are_applied_once_and_exported_as_they_are_and_taken_only_by_p
 "
     );
     let exported = write("exported.yaml", &done(&kafka, "export"));
-    assert_eq!(done(&kafka, &format!("plan -f {exported} --prune")), "Nothing has to change.\n");
+    assert_eq!(done(&kafka, &format!("plan -f {exported} --prune")), "No changes are needed.\n");
 
     done(&kafka, "acls remove --group billing --principal User:alice --yes");
     let drift = run(&kafka, &format!("plan -f {file} -o csv"));
@@ -136,8 +138,8 @@ fn declared_rights_are_applied_once_and_exported_as_they_are_and_taken_only_by_p
 }
 
 #[test]
-fn transactions_are_listed_and_described_and_ended() {
-    let Some(kafka) = kafka("transactions_are_listed_and_described_and_ended") else { return };
+fn transactions_are_listed_described_and_aborted() {
+    let Some(kafka) = kafka("transactions_are_listed_described_and_aborted") else { return };
     done(&kafka, "topics create clicks");
     let sent = java(kafka.class_path())
         .args(["org.apache.kafka.tools.ProducerPerformance", "--topic", "clicks", "--num-records", "10"])
@@ -155,17 +157,18 @@ fn transactions_are_listed_and_described_and_ended() {
     assert_eq!(producers[0]["producer_id"], listed[0]["producer_id"]);
     assert_eq!(producers[0]["transaction_start"], Value::Null);
     assert!(
-        done(&kafka, "transactions find-hanging --topic clicks").starts_with("No transaction hangs in 1 partition")
+        done(&kafka, "transactions find-hanging --topic clicks")
+            .starts_with("No hanging transactions found in 1 partition")
     );
 
     let epoch = |v: &Value| v[0]["producer_epoch"].as_i64().unwrap();
     let shown = done(&kafka, "transactions abort --transactional-id one");
-    assert!(shown.starts_with("would end the transaction of one "), "{shown}");
+    assert!(shown.starts_with("would terminate the transaction of one "), "{shown}");
     assert_eq!(epoch(&json(&kafka, "transactions describe one")), epoch(&described));
     done(&kafka, "transactions abort --transactional-id one --yes");
     assert!(epoch(&json(&kafka, "transactions describe one")) > epoch(&described), "the old producer is fenced");
     let nobody = run(&kafka, "transactions abort clicks:0 --start-offset 3 --yes");
     assert_eq!(nobody.code, 1);
-    assert!(nobody.err.starts_with("error: clicks-0: no open transaction begins at offset 3"), "{}", nobody.err);
+    assert!(nobody.err.starts_with("error: clicks-0: no open transaction starts at offset 3"), "{}", nobody.err);
     assert_eq!(run(&kafka, "transactions describe two").code, 1);
 }

@@ -1,4 +1,4 @@
-//! Kafka's scripts around a broker, and the clients that system tests are made of.
+//! Kafka's server start and stop scripts, and the verifiable clients that system tests use.
 
 use std::io::Write as _;
 use std::net::TcpStream;
@@ -9,7 +9,7 @@ use crate::support::harness::{
     Ran, collect, free_port, logbus, logbus_bin, ran, signal_term, wait_for_exit, wait_until,
 };
 
-/// A broker that ends with its test.
+/// A child process that is killed on drop.
 struct Running(Child);
 
 impl Drop for Running {
@@ -23,7 +23,7 @@ fn tool(words: &str) -> Ran {
     ran(logbus(words.split_whitespace()).output().unwrap())
 }
 
-/// The names of the events that a verifiable client printed.
+/// Returns the names of the events that a verifiable client printed.
 fn events(ran: &Ran) -> Vec<String> {
     let event = |line: &str| {
         let event: serde_json::Value = serde_json::from_str(line).unwrap_or_else(|e| panic!("{line}: {e}"));
@@ -33,10 +33,10 @@ fn events(ran: &Ran) -> Vec<String> {
 }
 
 #[test]
-fn a_broker_is_started_used_and_stopped_by_kafkas_names() {
+fn kafka_named_tools_start_use_and_stop_a_broker() {
     let home = tempfile::tempdir().unwrap();
     let (port, controller) = (free_port(), free_port());
-    // No other broker on this machine may be stopped: nobody has this id.
+    // Use a unique node ID, so that no other broker on this machine is stopped.
     let id = 1_000_000 + u32::from(port);
     let config = home.path().join("server.properties");
     let settings = format!(
@@ -53,7 +53,7 @@ fn a_broker_is_started_used_and_stopped_by_kafkas_names() {
     let mut start = logbus(["kafka-server-start"]);
     start.arg(&config).args(["--override", "num.partitions=2"]).stdout(Stdio::null()).stderr(Stdio::null());
     let mut broker = Running(start.spawn().unwrap());
-    assert!(wait_until(|| TcpStream::connect(("127.0.0.1", port)).is_ok()), "no broker");
+    assert!(wait_until(|| TcpStream::connect(("127.0.0.1", port)).is_ok()), "the broker did not start");
 
     let server = format!("--bootstrap-server 127.0.0.1:{port}");
     let produced = tool(&format!("kafka-verifiable-producer {server} --topic t --max-messages 3"));
@@ -72,7 +72,7 @@ fn a_broker_is_started_used_and_stopped_by_kafkas_names() {
     assert_eq!(lags, 3, "{offsets}");
 
     tool(&format!("kafka-server-stop --node-id={}", id + 1));
-    assert!(broker.0.try_wait().unwrap().is_none(), "another node was meant");
+    assert!(broker.0.try_wait().unwrap().is_none(), "the stop command was for another node");
     let stopped = tool(&format!("kafka-server-stop --node-id={id}"));
     assert_eq!((stopped.code, stopped.out.as_str()), (0, ""), "{stopped:?}");
     let mut status = None;
@@ -84,15 +84,18 @@ fn a_broker_is_started_used_and_stopped_by_kafkas_names() {
 }
 
 #[test]
-fn without_a_broker_there_is_none_to_stop() {
-    // In a name space where no other process is seen: this machine may have brokers of its own.
+fn server_stop_fails_when_no_broker_is_running() {
+    // Use a separate PID namespace, because this machine may be running other brokers.
     let alone = |words: &str| {
         let mut unshare = Command::new("unshare");
         unshare.args(["--pid", "--fork", "--mount-proc"]).arg(logbus_bin()).args(words.split(' '));
         unshare.output().map(ran)
     };
     if !alone("--version").is_ok_and(|version| version.code == 0) {
-        let _ = writeln!(std::io::stderr(), "SKIPPED nothing to stop: no name space of its own (that takes root)");
+        let _ = writeln!(
+            std::io::stderr(),
+            "SKIPPED kafka-server-stop without a broker: cannot create a PID namespace (needs root)"
+        );
         return;
     }
     let stop = |words: &str| {
@@ -106,8 +109,10 @@ fn without_a_broker_there_is_none_to_stop() {
 }
 
 #[test]
-fn members_follow_a_coordinator_that_shares_partitions_out() {
-    let Some(kafka) = ApacheKafka::start("members_follow_a_coordinator_that_shares_partitions_out") else { return };
+fn consumer_protocol_members_follow_the_coordinators_assignment() {
+    let Some(kafka) = ApacheKafka::start("consumer_protocol_members_follow_the_coordinators_assignment") else {
+        return;
+    };
     let server = format!("--bootstrap-server {}", kafka.bootstrap());
     let created = tool(&format!("kafka-topics {server} --create --topic t --partitions 4"));
     assert_eq!(created.code, 0, "{created:?}");
@@ -117,7 +122,7 @@ fn members_follow_a_coordinator_that_shares_partitions_out() {
         let told = collect(member.0.stdout.take().unwrap());
         (member, told)
     };
-    // The partitions of every event of a name, one list an event.
+    // Returns the partition count of each event with the given name.
     let shares = |told: &str, name: &str| -> Vec<usize> {
         let events = told.lines().filter_map(|line| serde_json::from_str::<serde_json::Value>(line).ok());
         events.filter(|e| e["name"] == name).map(|e| e["partitions"].as_array().unwrap().len()).collect()
@@ -128,7 +133,7 @@ fn members_follow_a_coordinator_that_shares_partitions_out() {
     assert!(wait_until(|| sum(&told.lock().unwrap(), "partitions_assigned") == 4), "{}", told.lock().unwrap());
     let (mut second, also) = member();
     assert!(wait_until(|| sum(&also.lock().unwrap(), "partitions_assigned") == 2), "{}", also.lock().unwrap());
-    // The first one keeps what it may keep.
+    // The first member gives up only the partitions that move.
     assert_eq!(shares(&told.lock().unwrap(), "partitions_revoked"), [2], "{}", told.lock().unwrap());
     let produced = tool(&format!("kafka-verifiable-producer {server} --topic t --max-messages 100"));
     assert_eq!(produced.code, 0, "{produced:?}");
@@ -145,7 +150,7 @@ fn members_follow_a_coordinator_that_shares_partitions_out() {
 
     signal_term(second.0.id());
     assert!(wait_for_exit(&mut second.0).is_some());
-    // What one leaves the other gets at once.
+    // When a member leaves, the other one gets its partitions immediately.
     assert!(wait_until(|| sum(&told.lock().unwrap(), "partitions_assigned") == 6), "{}", told.lock().unwrap());
     signal_term(first.0.id());
     assert!(wait_for_exit(&mut first.0).is_some());

@@ -1,4 +1,4 @@
-//! Tools that carry records wait for a broker that stands still, as Kafka's do.
+//! Producer and consumer tools keep retrying an unresponsive broker, as Kafka's do.
 
 use std::io::Write as _;
 use std::net::TcpListener;
@@ -6,11 +6,11 @@ use std::process::Stdio;
 
 use crate::support::harness::{logbus, wait_until};
 
-/// So many times a tool has to come back to a broker that takes its connection and says nothing.
+/// Number of times that a tool must connect to a broker that accepts connections but never responds.
 const TRIES: usize = 4;
 
 #[test]
-fn who_carries_records_asks_a_silent_broker_again() {
+fn producer_and_consumer_tools_retry_an_unresponsive_broker() {
     let settings = tempfile::NamedTempFile::new().unwrap();
     std::fs::write(&settings, "request.timeout.ms=100\ndefault.api.timeout.ms=600000\nmax.block.ms=600000\n").unwrap();
     let load = "--num-records 1 --throughput -1 --record-size 1";
@@ -33,7 +33,7 @@ fn who_carries_records_asks_a_silent_broker_again() {
         command.args(["--topic", "t", "--bootstrap-server", &silent.local_addr().unwrap().to_string()]);
         command.arg("--command-config").arg(settings.path());
         let mut child = command.stdin(Stdio::piped()).stdout(Stdio::null()).stderr(Stdio::piped()).spawn().unwrap();
-        // Only one of them reads it.
+        // Only the console producer reads stdin.
         let _ = child.stdin.take().unwrap().write_all(b"a record\n");
         let mut held = Vec::new();
         wait_until(|| {

@@ -1,10 +1,10 @@
-//! Completion, as shells do it: the script that `logbus completions` prints, sourced by the shell, against a broker.
+//! Shell completion: real shells source the output of `logbus completions` and complete against a broker.
 
 use std::process::{Command, Stdio};
 
 use crate::support::harness::{Broker, logbus, logbus_bin, ran, skip, wait_until};
 
-/// A place to complete in: a folder in which the program is `logbus` and a Kafka-named tool, and a home of its own.
+/// A broker and a temporary home directory, with `logbus` and a Kafka-named tool on the PATH.
 struct Desk {
     directory: tempfile::TempDir,
     broker: Broker,
@@ -47,7 +47,7 @@ impl Desk {
         command
     }
 
-    /// What a shell offers at the end of a line; nothing on stderr.
+    /// Returns a shell's completions at the end of a line, and asserts that stderr is empty.
     fn offers(&self, shell: &str, line: &str) -> Vec<String> {
         let script = match shell {
             "bash" => {
@@ -78,11 +78,11 @@ impl Desk {
 }
 
 #[test]
-fn shells_complete_what_the_cluster_has() {
+fn shells_complete_resource_names_from_the_cluster() {
     let desk = Desk::new();
     for shell in ["bash", "zsh", "fish"] {
         if Command::new(shell).arg("--version").stdout(Stdio::null()).status().is_err() {
-            skip("shells_complete_what_the_cluster_has", &format!("no {shell}"));
+            skip("shells_complete_resource_names_from_the_cluster", &format!("no {shell}"));
             continue;
         }
         for (line, expected) in [
@@ -100,7 +100,7 @@ fn shells_complete_what_the_cluster_has() {
             let mut expected: Vec<&str> = expected.to_vec();
             expected.sort_unstable();
             let mut offers = Vec::new();
-            // A machine with much to do is too late at times, and then there is nothing to offer.
+            // Retry, because on a busy machine the lookup may time out and return no completions.
             wait_until(|| {
                 offers = desk.offers(shell, line);
                 offers.sort();
@@ -109,14 +109,14 @@ fn shells_complete_what_the_cluster_has() {
             assert_eq!(offers, expected, "{shell}: {line}");
         }
     }
-    // Bash takes `=` for the end of a word.
+    // Bash treats `=` as a word break.
     assert!(wait_until(|| desk.offers("bash", "logbus configs describe --topic=cl") == ["click-rates", "clicks"]));
-    // The cluster that the line names counts, and one that is not there, or never answers, is silence.
+    // Completion uses the cluster given on the command line, and prints nothing if it is unreachable or unresponsive.
     let mute = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
     for address in ["127.0.0.1:1".to_owned(), mute.local_addr().unwrap().to_string()] {
         assert_eq!(desk.offers("bash", &format!("logbus topics describe -b {address} cl")), [] as [&str; 0]);
     }
-    // What was asked for a moment ago needs no cluster.
+    // Recent results are cached, so they need no request to the cluster.
     let cached = desk.directory.path().join("cache/logbus/complete");
-    assert!(cached.read_dir().unwrap().count() > 2, "nothing is kept in {}", cached.display());
+    assert!(cached.read_dir().unwrap().count() > 2, "nothing is cached in {}", cached.display());
 }

@@ -1,4 +1,4 @@
-//! Completions and manual pages in the repository are those that the command table gives, and the README's example runs.
+//! Checks that the committed completions and man pages match the command table, and that the README's example runs.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -8,7 +8,7 @@ use std::process::Command;
 use crate::support::harness::{logbus_bin, repository, skip};
 
 #[test]
-fn completions_and_manual_pages_are_fresh() {
+fn completions_and_man_pages_are_up_to_date() {
     let update = std::env::var_os("UPDATE_GOLDEN").is_some();
     let mut expected = BTreeSet::new();
     for (path, text) in logbus::cli::docs::generated().unwrap() {
@@ -34,7 +34,7 @@ fn completions_and_manual_pages_are_fresh() {
 }
 
 #[test]
-fn the_example_of_the_readme_runs_as_it_stands() {
+fn readme_example_runs_as_written() {
     let script = repository().join("scripts/pictures.py");
     let ran = Command::new(script).arg(logbus_bin()).arg("--check").output().unwrap();
     if ran.status.code() == Some(77) {

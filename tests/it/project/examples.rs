@@ -1,4 +1,4 @@
-//! Every example in a help text runs, as it is typed, on a small cluster; every command has one.
+//! Checks that every command has an example in its help, and runs every example as written on a small cluster.
 
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
@@ -6,22 +6,22 @@ use std::time::{Duration, Instant};
 
 use crate::support::harness::{Broker, Ran, free_port, logbus, logbus_bin, ran};
 
-/// How a line is run that does not simply end with 0.
+/// Handling of an example that does not simply exit with 0.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum How {
-    /// It may end with one of these, too.
+    /// The example may exit with any of these codes.
     Ends(&'static [i32]),
-    /// It goes on until somebody stops it; so many seconds will do.
+    /// The example runs until it is stopped, so the test lets it run briefly.
     GoesOn,
-    /// It would hold the default ports of this machine, or the defaults of its user: with these words behind it.
+    /// The example would use this machine's default ports or the user's defaults, so these arguments are appended.
     With(&'static str),
-    /// It leaves something behind that this line mends.
+    /// The example changes state, which this command restores.
     Then(&'static str),
-    /// It cannot run here, for this reason.
+    /// The example cannot run here, for this reason.
     NotHere(&'static str),
 }
 
-/// The settings of the lines that begin so; the longest beginning counts.
+/// Handling by command prefix. The longest matching prefix wins.
 const SETTINGS: &[(&str, How)] = &[
     ("logbus bench null-broker", How::GoesOn),
     ("logbus broker ", How::With("--listener PLAINTEXT://127.0.0.1:@P --admin-listener 127.0.0.1:@P --data-dir ./new")),
@@ -31,27 +31,27 @@ const SETTINGS: &[(&str, How)] = &[
     ("logbus brokers drain", How::Ends(&[0, 5])),
     ("logbus brokers rebalance", How::Ends(&[0, 5])),
     ("logbus cluster kill 2", How::Then("logbus cluster start 2")),
-    ("logbus cluster start", How::NotHere("this very test starts one")),
+    ("logbus cluster start", How::NotHere("this test starts a cluster itself")),
     ("logbus cluster stop 3", How::Then("logbus cluster start")),
     ("logbus copy orders mirror --follow", How::GoesOn),
-    // The node of the file is not up.
+    // The node in the config file is not running.
     ("logbus doctor --node", How::Ends(&[3])),
     ("logbus health", How::Ends(&[0, 5])),
     ("logbus metrics watch", How::GoesOn),
     ("logbus partitions move-dir", How::NotHere("it needs a second disk; log_dir_moves.rs has one")),
     ("logbus partitions reassign plan", How::Ends(&[0, 5])),
     ("logbus plan", How::Ends(&[0, 5])),
-    // It asks whether there is a drift.
+    // The example checks for drift.
     ("logbus plan -f cluster.yaml -o json", How::Ends(&[0, 1])),
-    ("logbus quorum add", How::NotHere("it needs a controller that is no voter yet; dynamic_quorum.rs has one")),
-    ("logbus tokens", How::NotHere("only who has logged in has tokens; tools_security.rs does")),
+    ("logbus quorum add", How::NotHere("it needs a controller that is not a voter yet; dynamic_quorum.rs has one")),
+    ("logbus tokens", How::NotHere("tokens need an authenticated client; the security tests have one")),
     ("logbus top --record", How::GoesOn),
     ("logbus topics skew orders --max", How::Ends(&[0, 5])),
-    ("logbus transactions abort", How::NotHere("it needs a transaction that hangs")),
+    ("logbus transactions abort", How::NotHere("it needs a hanging transaction")),
     ("logbus transactions describe", How::NotHere("it needs a transactional producer")),
 ];
 
-/// At most so many lines may be [`How::NotHere`].
+/// Maximum number of examples that may be [`Handling::Skip`].
 const FEW: usize = 14;
 
 fn how(line: &str) -> How {
@@ -59,12 +59,12 @@ fn how(line: &str) -> How {
     fitting.max_by_key(|(begin, _)| begin.len()).map_or(How::Ends(&[0]), |(_, how)| *how)
 }
 
-/// What is typed of a line of a help text: it ends where the remark begins.
+/// Returns the command of an example line, without the comment after it.
 fn typed(line: &str) -> &str {
     line.trim().split("   ").next().unwrap_or_default()
 }
 
-/// Every command that does something, with its examples.
+/// Collects every runnable command with its examples.
 fn commands(command: &clap::Command, path: &str, found: &mut Vec<(String, Vec<String>)>) {
     let below: Vec<&clap::Command> = command.get_subcommands().filter(|sub| !sub.is_hide_set()).collect();
     if !path.is_empty() && (below.is_empty() || !command.is_subcommand_required_set()) {
@@ -87,16 +87,16 @@ fn all() -> Vec<(String, Vec<String>)> {
 }
 
 #[test]
-fn every_command_has_an_example_of_itself() {
+fn every_command_has_an_example() {
     let without: Vec<String> = all()
         .into_iter()
         .filter(|(path, lines)| !lines.iter().any(|line| line.contains(&format!("logbus {path}"))))
         .map(|(path, _)| path)
         .collect();
-    assert!(without.is_empty(), "no example of {without:?}: src/cli/examples.rs has them");
+    assert!(without.is_empty(), "no example for {without:?}: add one to src/cli/examples.rs");
 }
 
-/// A place to type in: a shell in a directory, with a cluster of three nodes.
+/// A working directory and a three-node cluster for running examples.
 struct Place {
     directory: tempfile::TempDir,
     bootstrap: String,
@@ -105,7 +105,7 @@ struct Place {
     other: Broker,
 }
 
-/// What the examples find: topics with a few records, groups that have read them, files.
+/// Commands that create the topics, records, groups and files that the examples use.
 const SCENE: &[&str] = &[
     "printf '%s\\n' one two three four five > events.jsonl",
     "printf 'bootstrap.servers=%s\\n' \"$LOGBUS_BOOTSTRAP_SERVER\" > client.properties",
@@ -118,7 +118,7 @@ const SCENE: &[&str] = &[
     "logbus topics create clicks orders old-clicks -p 3",
     "logbus quotas set --user alice --client-id reports producer_byte_rate=1024",
     "logbus topics create orders.DLT orders-copy suspicious mirror -p 3",
-    // Where the dumped files are.
+    // Fills the partition whose files the examples dump.
     "logbus produce clicks -p 0 < events.jsonl",
     "logbus produce orders < events.jsonl",
     "logbus produce orders.DLT -H 'kafka_dlt-original-topic=orders' -H error=timeout < events.jsonl",
@@ -162,7 +162,7 @@ impl Place {
         self.directory.path()
     }
 
-    /// A shell that is about to run a line.
+    /// Returns a shell command that runs `line`.
     fn shell(&self, line: &str, bootstrap: &str) -> Command {
         let folder: PathBuf = logbus_bin().parent().unwrap().to_owned();
         let path = format!("{}:{}", folder.display(), std::env::var("PATH").unwrap_or_default());
@@ -194,7 +194,7 @@ impl Place {
         ran(self.shell(line, &self.bootstrap).output().unwrap())
     }
 
-    /// Runs a line for a moment: it must still be there, and end when it is told to.
+    /// Runs a line briefly, kills it, and asserts that it was still running.
     fn run_for_a_moment(&self, line: &str) {
         let mut child = self
             .shell(&format!("exec {line}"), &self.bootstrap)
@@ -206,7 +206,7 @@ impl Place {
         let ended = child.try_wait().unwrap();
         child.kill().unwrap();
         child.wait().unwrap();
-        assert!(ended.is_none(), "{line} ended by itself: {ended:?}");
+        assert!(ended.is_none(), "{line} exited early: {ended:?}");
     }
 }
 
@@ -228,7 +228,7 @@ fn every_example_runs() {
                 assert!(codes.contains(&ran.code), "{path}: {line}\nexit {}\n{}{}", ran.code, ran.out, ran.err);
             };
             match how(&line) {
-                // The cluster is needed to the end.
+                // Skip this one, because the later examples need the cluster.
                 _ if line == "logbus cluster stop" => {}
                 How::Ends(codes) => expect(&place.run(&line), codes),
                 How::Then(mend) => {
@@ -245,9 +245,9 @@ fn every_example_runs() {
     assert!(not_here <= FEW, "{not_here} examples cannot run here");
     slow.sort();
     let longest = slow.iter().rev().take(5).map(|(took, line)| format!("{took:.1?} {line}")).collect::<Vec<_>>();
-    println!("the longest: {longest:#?}");
+    println!("slowest examples: {longest:#?}");
     for (begin, _) in SETTINGS {
         let used = slow.iter().any(|(_, line)| line.starts_with(begin) || line == begin.trim());
-        assert!(used, "no example begins with `{begin}`: take it out of SETTINGS");
+        assert!(used, "no example starts with `{begin}`: remove it from HANDLING");
     }
 }

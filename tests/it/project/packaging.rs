@@ -1,4 +1,4 @@
-//! The systemd unit's commands, run on the configurations that operators give them.
+//! Runs the commands of the systemd unit with typical operator configurations.
 
 use std::fs;
 
@@ -43,7 +43,7 @@ fn a_node_of_a_larger_quorum_needs_the_cluster_id_on_its_first_start_only() {
 }
 
 #[test]
-fn a_controller_of_a_dynamic_quorum_does_not_become_a_quorum_of_its_own() {
+fn dynamic_quorum_controller_is_not_formatted_as_standalone() {
     let servers = "controller.quorum.bootstrap.servers=127.0.0.1:9093,127.0.0.2:9093";
     let refused = format(&tempfile::tempdir().unwrap(), servers, Some(CLUSTER_ID));
     assert!(refused.code == 1 && refused.err.contains("--no-initial-controllers"), "{}", refused.err);

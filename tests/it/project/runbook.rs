@@ -1,8 +1,8 @@
-//! The operator's runbook: every command line that Kafka's documents show, row by row, typed as it stands there, and
-//! the native form of each. Against a logbus broker, and against Apache Kafka where its jars are.
+//! Runs a numbered list ("rows") of command lines from Kafka's documentation as written, and the native equivalent of
+//! each. They run against a logbus broker, and against Apache Kafka if its jars are installed.
 //!
-//! The tools run through links of Kafka's names, with and without `.sh`, on a PATH of the test's own; only the address
-//! of the cluster is another one. Both clusters have one node, so that a replication factor of 3 is refused.
+//! The tools run through symlinks with Kafka's names, with and without `.sh`, on the test's own PATH. Only the cluster
+//! address is replaced. Both clusters have one node, so a replication factor of 3 is rejected.
 
 mod administration;
 mod site;
@@ -23,7 +23,7 @@ use crate::support::apache_kafka::{self, ApacheKafka};
 use crate::support::harness::{Broker, Ran, collect, feed, logbus_bin, ran, wait_for_exit, wait_until, whole};
 
 #[test]
-fn every_row_holds_against_logbus() {
+fn every_row_passes_against_logbus() {
     let broker = Broker::start();
     let site = Site::new(broker.bootstrap(), broker.data());
     kafka_dialect(&site);
@@ -31,26 +31,26 @@ fn every_row_holds_against_logbus() {
 }
 
 #[test]
-fn every_row_holds_against_apache_kafka() {
+fn every_row_passes_against_apache_kafka() {
     let Some(kafka) = ApacheKafka::start("runbook against Apache Kafka") else { return };
     let site = Site::new(kafka.bootstrap(), kafka.data());
     kafka_dialect(&site);
     native_dialect(&site);
 }
 
-/// Keyed lines enough for every one of six partitions.
+/// Returns enough keyed lines to reach all six partitions.
 fn keyed_lines() -> String {
     (0..60).map(|n| format!("user{n}:{{\"page\":{n}}}\n")).collect()
 }
 
-/// Keyless lines, as a file of events has them.
+/// Writes a file of events without keys and returns the number of lines.
 fn write_events(site: &Site) -> usize {
     let lines: String = (0..300).map(|n| format!("{{\"event\":{n},\"kind\":\"click\"}}\n")).collect();
     fs::write(site.directory.path().join("clickstream.jsonl"), &lines).unwrap();
     lines.lines().count()
 }
 
-/// Keyed records stand where murmur2 puts them, as the Java client's do.
+/// Checks that keyed records are partitioned by murmur2, as in the Java client.
 fn check_partitions(site: &Site) {
     let records = site.records("clicks");
     for record in records.iter().filter(|record| record["key"].is_string()) {
@@ -61,7 +61,7 @@ fn check_partitions(site: &Site) {
     assert_eq!(used.len(), 6, "60 keys reach every partition");
 }
 
-/// Row 16: the files of a partition are those that Kafka has.
+/// Row 16: checks that a partition has the same files as in Kafka.
 fn check_files(site: &Site) {
     let listed = site.done("ls -l …/clicks-0/").out;
     for suffix in ["log", "index", "timeindex"] {
@@ -69,9 +69,9 @@ fn check_files(site: &Site) {
     }
 }
 
-/// Kafka's own tool on the same segment, where it is installed.
+/// Compares a dump with the output of Kafka's tool for the same segment, if Kafka is installed.
 fn check_dump_against_kafka(segment: &Path, ours: &str) {
-    let Some(class_path) = apache_kafka::class_path("kafka-dump-log beside Apache Kafka's") else { return };
+    let Some(class_path) = apache_kafka::class_path("kafka-dump-log compared with Apache Kafka's") else { return };
     let mut theirs = apache_kafka::java(&class_path);
     theirs.arg("org.apache.kafka.tools.DumpLogSegments").arg("--files").arg(segment).arg("--print-data-log");
     let Output { stdout, .. } = theirs.output().unwrap();
@@ -122,7 +122,7 @@ fn kafka_dialect(site: &Site) {
     assert_eq!(sent.code, 0, "{}", sent.err);
     let dumped = site.done("kafka-dump-log.sh --files …/packed-0/00000000000000000000.log").out;
     assert!(dumped.contains(" compresscodec: lz4 "), "{dumped}");
-    // 7, as somebody types: each line arrives while the next is not yet written
+    // 7, interactively: each line arrives before the next is typed
     site.done("kafka-topics --bootstrap-server localhost:9092 --create --topic orders");
     type_lines(site, "kafka-console-producer --bootstrap-server localhost:9092 --topic orders", "orders");
     // 8
@@ -130,7 +130,7 @@ fn kafka_dialect(site: &Site) {
     let consumer = Running::start(site.shell(
         "kafka-console-consumer.sh --bootstrap-server localhost:9092 --topic clicks --group click-analytics --from-beginning --property print.key=true --property print.timestamp=true",
     ));
-    // A line more: the option that is called otherwise now.
+    // The extra line is the deprecation warning for `--property`.
     let lines = consumer.wait_for_lines(all + 1);
     assert!(lines[0].starts_with("Option --property is deprecated"), "{}", lines[0]);
     check_printed(&lines[1..]);
@@ -148,7 +148,7 @@ fn kafka_dialect(site: &Site) {
     assert!(said.contains("is inactive, but the current state is Stable."), "{said}");
     let (_, err) = consumer.interrupt();
     assert!(err.contains(&format!("Processed a total of {all} messages")), "{err}");
-    // 10, when nobody reads any more
+    // 10, after the consumer has left
     let described = site.done(describe);
     let said = format!("{}{}", described.out, described.err);
     assert!(said.contains("Consumer group 'click-analytics' has no active members."), "{said}");
@@ -157,7 +157,7 @@ fn kafka_dialect(site: &Site) {
     assert_eq!(rows[0].join(" "), header, "{}", described.out);
     assert_eq!(rows.len(), 7, "{}", described.out);
     for row in &rows[1..] {
-        assert_eq!((row[3].as_str(), row[5].as_str()), (row[4].as_str(), "0"), "all is read: {}", described.out);
+        assert_eq!((row[3].as_str(), row[5].as_str()), (row[4].as_str(), "0"), "there is no lag: {}", described.out);
     }
     // 11
     let moved = table(&site.done(reset).out);
@@ -198,10 +198,10 @@ fn native_dialect(site: &Site) {
     // 1
     let refused = site.run("logbus topics create clicks --partitions 6 --replication-factor 3");
     assert_eq!(refused.code, 1);
-    assert!(refused.err.starts_with("error: cannot create clicks: "), "{}", refused.err);
+    assert!(refused.err.starts_with("error: cannot create topic clicks: "), "{}", refused.err);
     assert!(refused.err.contains("\nhint: "), "{}", refused.err);
     let created = site.done("logbus topics create clicks --partitions 6 --replication-factor 1");
-    assert_eq!(created.out, "created clicks: 6 partitions, RF 1\n");
+    assert_eq!(created.out, "created topic clicks (6 partitions, replication factor 1)\n");
     // 2
     let described = site.done("logbus topics describe clicks").out;
     assert!(described.contains("6 partitions   RF 1"), "{described}");
@@ -243,11 +243,11 @@ fn native_dialect(site: &Site) {
     let reset = "logbus groups reset-offsets click-analytics --topic clicks --to-earliest --execute";
     let blocked = site.run(reset);
     assert_eq!(blocked.code, 1);
-    assert!(blocked.err.contains("group click-analytics has 1 member"), "{}", blocked.err);
+    assert!(blocked.err.contains("group click-analytics has 1 active member"), "{}", blocked.err);
     assert!(blocked.err.contains("\nhint: "), "{}", blocked.err);
     let (code, _) = consumer.interrupt();
     assert_eq!(code, Some(0));
-    // 10, when nobody reads any more
+    // 10, after the consumer has left
     let described = site.done("logbus groups describe click-analytics").out;
     assert!(described.starts_with("click-analytics   Empty   "), "{described}");
     assert!(described.contains("   lag 0   "), "{described}");
@@ -267,7 +267,7 @@ fn native_dialect(site: &Site) {
     let settings = site.json("logbus configs describe --topic clicks");
     let set = settings.as_array().unwrap().iter().find(|entry| entry["name"] == "min.insync.replicas").unwrap();
     assert_eq!((&set["value"], &set["source"]), (&Value::from("2"), &Value::from("topic")));
-    // 14: the rate is on every broker, and holds for every topic
+    // 14: the throttle is set on every broker and applies to every topic
     site.done("logbus brokers throttle --rate 50MB");
     let limits = site.json("logbus brokers throttle");
     assert_eq!(limits["brokers"]["1"], 50_000_000);
@@ -297,12 +297,12 @@ fn native_dialect(site: &Site) {
     let produce = apis.as_array().unwrap().iter().find(|api| api["name"] == "Produce").unwrap();
     assert_eq!((&produce["key"], &produce["max"]), (&Value::from(0), &Value::from(13)));
     for topic in ["clicks", "packed", "orders"] {
-        assert_eq!(site.done(&format!("logbus topics delete {topic} --yes")).out, format!("deleted {topic}\n"));
+        assert_eq!(site.done(&format!("logbus topics delete {topic} --yes")).out, format!("deleted topic {topic}\n"));
     }
-    assert_eq!(site.done("logbus groups delete click-analytics --yes").out, "deleted click-analytics\n");
+    assert_eq!(site.done("logbus groups delete click-analytics --yes").out, "deleted group click-analytics\n");
 }
 
-/// Row 7: lines arrive one by one while the producer's stdin stays open, and its end ends the producer.
+/// Row 7: checks that lines arrive one by one while stdin is open, and that the producer exits at EOF.
 fn type_lines(site: &Site, line: &str, topic: &str) {
     let before = site.records(topic).len();
     let mut command = site.shell(line);
@@ -318,12 +318,12 @@ fn type_lines(site: &Site, line: &str, topic: &str) {
         assert!(arrived, "{order} did not arrive: {}", producer.err.lock().unwrap());
     }
     drop(stdin);
-    let status = wait_for_exit(&mut producer.child).expect("the end of stdin ends it");
+    let status = wait_for_exit(&mut producer.child).expect("the producer exits at EOF");
     assert!(status.success(), "{}", producer.err.lock().unwrap());
     assert_eq!(site.records(topic).last().unwrap()["value"], "order two");
 }
 
-/// Row 8: time, key and value, parted by tabs.
+/// Row 8: checks for timestamp, key and value, separated by tabs.
 fn check_printed(lines: &[String]) {
     for line in lines {
         let parts: Vec<&str> = line.split('\t').collect();
@@ -331,16 +331,16 @@ fn check_printed(lines: &[String]) {
         let time = parts[0].strip_prefix("CreateTime:").and_then(|ms| ms.parse::<i64>().ok());
         assert!(time.is_some_and(|ms| ms > 1_700_000_000_000), "{line}");
     }
-    assert!(lines.iter().any(|line| line.ends_with("\tuser7\t{\"page\":7}")), "a key and its value stand together");
+    assert!(lines.iter().any(|line| line.ends_with("\tuser7\t{\"page\":7}")), "a key is printed with its value");
 }
 
-/// The rows of a table, without the notices above it.
+/// Returns the rows of a table, without the notices above it.
 fn table(text: &str) -> Vec<Vec<String>> {
     let words = |line: &str| line.split_whitespace().map(str::to_owned).collect::<Vec<_>>();
     text.lines().map(words).filter(|row| row.len() > 3 && !["Consumer", "Warn:"].contains(&row[0].as_str())).collect()
 }
 
-/// Rows 11 and 12: where each of the six partitions went.
+/// Rows 11 and 12: checks the new offset of each of the six partitions.
 fn check_reset(rows: &[Vec<String>], expected: impl Fn(&str) -> i64) {
     assert_eq!(rows[0].join(" "), "GROUP TOPIC PARTITION NEW-OFFSET");
     assert_eq!(rows.len(), 7, "{rows:?}");

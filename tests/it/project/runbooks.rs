@@ -1,8 +1,8 @@
-//! The runbooks of `docs/runbooks`: each brings a cluster back from the state that it is for, which is seen on the
-//! cluster and not only in how the script ends, and each leaves a cluster that is well as it is, and says so.
+//! Tests the scripts in `docs/runbooks`. Each must resolve its incident, which is verified on the cluster and not only
+//! by the exit code. Each must also report a healthy cluster as such and leave it unchanged.
 //!
-//! One cluster of three brokers is brought from one trouble to the next; a full disk has a broker of its own, and
-//! transactions an Apache Kafka, which has a coordinator for them.
+//! One three-broker cluster goes through the incidents in turn. The full disk test has its own broker, and the
+//! transaction test uses Apache Kafka's transaction coordinator.
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -21,14 +21,14 @@ use crate::support::harness::{Ran, TinyDisk, feed, logbus, logbus_bin, ran, repo
 use crate::support::local_cluster::LocalCluster;
 use crate::support::talk::{Talk, batch_of, code};
 
-/// An operator at a shell: the scripts, `logbus` on the PATH, and a place for the ways back.
+/// An operator's shell: the scripts, `logbus` on the PATH, and a directory for undo files.
 struct Operator {
     bootstrap: String,
     desk: tempfile::TempDir,
 }
 
 impl Operator {
-    /// `None`, and a line on stderr, without `jq`.
+    /// Prints a skip message and returns `None` if `jq` is missing.
     fn of(test: &str, bootstrap: &str) -> Option<Operator> {
         if Command::new("jq").arg("--version").stdout(Stdio::null()).status().is_err() {
             skip(test, "no jq");
@@ -49,24 +49,24 @@ impl Operator {
         ran(command.stdin(Stdio::null()).output().unwrap())
     }
 
-    /// Runs a script that must end with a code and a verdict.
+    /// Runs a script and asserts its exit code and verdict.
     fn ends(&self, script: &str, words: &[&str], code: i32, verdict: &str) -> Ran {
         let ran = self.run(script, words);
         let last = ran.out.lines().last().unwrap_or_default();
         let as_it_should = ran.code == code && last.starts_with(&format!("{verdict}: "));
         assert!(
             as_it_should,
-            "{script} {words:?} ended with {}, not {code} {verdict}\n{}{}",
+            "{script} {words:?} exited with {}, expected {code} {verdict}\n{}{}",
             ran.code, ran.out, ran.err
         );
         ran
     }
 
-    /// Runs a native command that must go well, and gives what it says.
+    /// Runs a native command that must succeed, and returns its stdout.
     fn logbus(&self, words: &str) -> String {
         let mut command = logbus(words.split_whitespace());
         let ran = ran(command.args(["-b", &self.bootstrap, "--timeout", "90s"]).output().unwrap());
-        // A broker that has just died is named, until the cluster has counted it out.
+        // Exit code 4 reports a broker that has just died and is not fenced yet.
         assert!(matches!(ran.code, 0 | 4), "{words}\n{}{}", ran.out, ran.err);
         ran.out
     }
@@ -82,12 +82,12 @@ impl Operator {
         assert_eq!(ran.code, 0, "{}", ran.err);
     }
 
-    /// Records of a topic that a reader of committed ones gets.
+    /// Counts the records that a `read_committed` consumer gets.
     fn committed_records(&self, topic: &str) -> usize {
         self.logbus(&format!("consume {topic} --from-beginning --until end --read-committed --quiet")).lines().count()
     }
 
-    /// What a script might change: topics with leaders, replicas and settings, throttles, and where a group stands.
+    /// Returns the state that a script might change: leaders, replicas, configs, throttles and committed offsets.
     fn picture(&self, group: &str) -> String {
         let words = ["topics describe", "brokers throttle", "partitions reassign status --sample 0s"];
         let cluster: Vec<String> = words.iter().map(|words| self.json(words).to_string()).collect();
@@ -95,7 +95,7 @@ impl Operator {
         format!("{}\n{offsets:?}", cluster.join("\n"))
     }
 
-    /// Where a group stands, and the start and the end of the log, by topic and partition.
+    /// Returns the committed, start and end offset of each partition of a group.
     fn positions(&self, group: &str) -> BTreeMap<(String, i64), [i64; 3]> {
         let described = self.json(&format!("groups describe {group}"));
         let row = |row: &Value| {
@@ -105,7 +105,7 @@ impl Operator {
         described[0]["offsets"].as_array().unwrap().iter().map(row).collect()
     }
 
-    /// Every script but some finds the cluster well, and leaves it as it is.
+    /// Asserts that every script, except those listed, finds the cluster healthy and changes nothing.
     fn leaves_alone_but(&self, group: &str, topic: &str, not: &[&str]) {
         let before = self.picture(group);
         for (script, words) in [
@@ -122,18 +122,18 @@ impl Operator {
         .filter(|(script, _)| !not.contains(script))
         {
             let ran = self.ends(script, words, 0, "well");
-            assert!(!ran.out.contains("do: "), "{script} did something:\n{}", ran.out);
+            assert!(!ran.out.contains("do: "), "{script} took an action:\n{}", ran.out);
         }
         assert_eq!(self.picture(group), before);
     }
 }
 
-/// Keyed lines, as evenly spread as can be.
+/// Returns lines with distinct keys, which spread evenly over partitions.
 fn lines(count: usize) -> String {
     (0..count).map(|n| format!("key{n}:value{n}\n")).collect()
 }
 
-/// Partitions that each broker has a replica of, and that it leads.
+/// Returns the replica count and leader count of each broker.
 fn shares(operator: &Operator) -> BTreeMap<i64, (i64, i64)> {
     let brokers = operator.json("brokers list");
     let share = |b: &Value| {
@@ -144,7 +144,7 @@ fn shares(operator: &Operator) -> BTreeMap<i64, (i64, i64)> {
 }
 
 #[test]
-fn three_brokers_are_brought_back_from_one_trouble_after_the_other() {
+fn three_brokers_recover_from_each_incident_in_turn() {
     let settings = ["broker.session.timeout.ms=5000", "replica.lag.time.max.ms=5000", "offsets.topic.num.partitions=3"];
     let cluster = LocalCluster::start(3, &settings);
     let Some(operator) = Operator::of("runbooks on three brokers", cluster.bootstrap()) else { return };
@@ -162,7 +162,7 @@ fn three_brokers_are_brought_back_from_one_trouble_after_the_other() {
     lost_controller(&operator, &cluster);
 }
 
-/// A group that nobody reads for.
+/// A lagging group without consumers.
 fn consumer_lag(operator: &Operator) {
     operator.produce("clicks", &lines(600));
     let before = operator.picture("billing");
@@ -180,11 +180,11 @@ fn consumer_lag(operator: &Operator) {
     operator.ends("consumer-lag", &words, 0, "mended");
     let behind: i64 = operator.positions("billing").values().map(|[committed, _, end]| end - committed).sum();
     assert!(behind <= 100, "{behind} records are left");
-    // It leaves the group by itself.
+    // The consumer leaves the group when it is idle.
     operator.logbus("wait --until group-empty billing");
 }
 
-/// A group that stands before the start of its log, and one that shall read again while it has a member.
+/// Offsets below the log start offset, and then a rewind of a group that has a member.
 fn offset_reset(operator: &Operator) {
     operator.logbus("groups reset-offsets billing --topic clicks --to-earliest --execute");
     operator.logbus("topics trim clicks --offset 100 --yes");
@@ -195,7 +195,7 @@ fn offset_reset(operator: &Operator) {
     let mended = operator.ends("offset-reset", &["billing"], 0, "mended");
     assert!(operator.positions("billing").values().all(|[committed, start, _]| committed == start), "{}", mended.out);
 
-    let back = mended.out.lines().find_map(|line| line.strip_prefix("undo: logbus ")).expect("a way back");
+    let back = mended.out.lines().find_map(|line| line.strip_prefix("undo: logbus ")).expect("an undo command");
     operator.logbus(back);
     assert_eq!(operator.positions("billing"), lost, "{back}");
 
@@ -211,7 +211,7 @@ fn offset_reset(operator: &Operator) {
     operator.logbus("groups reset-offsets billing --topic clicks --to-latest --execute");
 }
 
-/// A topic that is on two of three brokers, with one leader for all, and a key that is hot.
+/// A topic on two of three brokers with a single leader, and then a hot key.
 fn skewed_partitions(operator: &Operator) {
     operator.logbus("topics create hot --assignment 1:2,1:2,1:2,1:2,1:2,1:2");
     operator.produce("hot", &lines(600));
@@ -223,7 +223,7 @@ fn skewed_partitions(operator: &Operator) {
     assert!(even(shares.values().map(|share| share.0).collect()), "replicas: {shares:?}");
     assert!(even(shares.values().map(|share| share.1).collect()), "leaderships: {shares:?}");
     assert_eq!(operator.committed_records("hot"), 600);
-    assert_eq!(operator.json("brokers throttle")["brokers"], serde_json::json!({}), "the throttle is off again");
+    assert_eq!(operator.json("brokers throttle")["brokers"], serde_json::json!({}), "the throttle is removed");
 
     operator.logbus("topics create keyed -p 3 -r 3");
     operator.produce("keyed", &"one:v\n".repeat(900));
@@ -236,11 +236,11 @@ fn skewed_partitions(operator: &Operator) {
     operator.logbus("topics delete hot keyed --yes");
 }
 
-/// A broker that died, and a throttle that somebody left behind.
+/// A dead broker and a forgotten throttle.
 fn under_replicated_partitions(operator: &Operator, cluster: &LocalCluster) {
     cluster.done("kill 3");
     let is_out = || operator.json("isr").as_array().unwrap().iter().any(|out| out["why"] == "fenced");
-    assert!(wait_until(is_out), "broker 3 is down, and in sync");
+    assert!(wait_until(is_out), "broker 3 is down but still in the ISR");
     operator.logbus("brokers throttle --rate 1");
     operator.produce("clicks", &lines(600));
     let told = operator.ends("under-replicated-partitions", &["--dry-run"], 5, "broken");
@@ -258,7 +258,7 @@ fn under_replicated_partitions(operator: &Operator, cluster: &LocalCluster) {
     assert_eq!(cluster.states(), ["ok"; 3]);
 }
 
-/// A broker that hangs, and one that nobody can do without.
+/// A broker that has the only replica of a partition, and then a hung broker.
 fn broker_restart(operator: &Operator, cluster: &LocalCluster) {
     let pid = |id: usize| cluster.status()[id - 1]["pid"].clone();
     let directory = cluster.directory().display().to_string();
@@ -273,14 +273,14 @@ fn broker_restart(operator: &Operator, cluster: &LocalCluster) {
 
     cluster.done("pause 2");
     let hangs = || operator.run("broker-restart", &["2"]).out.contains("found: broker 2 is fenced\n");
-    assert!(wait_until(hangs), "broker 2 hangs, and nobody says so");
+    assert!(wait_until(hangs), "the hung broker 2 is not reported");
     operator.ends("broker-restart", &["2", "--restart-with", &restart], 0, "mended");
     assert_ne!(pid(2), second);
     assert_eq!(operator.json("isr"), serde_json::json!([]));
     assert_eq!(cluster.states(), ["ok"; 3]);
 }
 
-/// Two of three controllers, the active one among them.
+/// The loss of two of three controllers, including the active one.
 fn lost_controller(operator: &Operator, cluster: &LocalCluster) {
     let active = cluster.controller();
     let other = active % 3 + 1;
@@ -298,8 +298,8 @@ fn lost_controller(operator: &Operator, cluster: &LocalCluster) {
 }
 
 #[test]
-fn a_full_disk_is_grown_and_emptied() {
-    let test = "the runbook of a full disk";
+fn full_disk_is_resolved_by_growing_moving_and_trimming() {
+    let test = "the disk-full runbook";
     let Some((small, large)) = TinyDisk::mount(test, 8).zip(TinyDisk::mount(test, 64)) else { return };
     let log_dirs = format!("log.dirs={},{}", large.path().display(), small.path().display());
     let settings = [
@@ -328,15 +328,15 @@ fn a_full_disk_is_grown_and_emptied() {
             ErrorCode::KafkaStorageError => break,
             other => panic!("{other:?}"),
         }
-        assert!(turn < 60, "more than the disk can hold");
+        assert!(turn < 60, "the disk did not fill up");
     }
 
     let health = ran(logbus(["health", "-b", cluster.bootstrap()]).output().unwrap());
     assert!(health.code == 5 && health.err.contains("disk"), "{}", health.err);
     let told = operator.ends("disk-full", &[], 5, "broken");
     assert!(told.out.contains(&format!("found: {} of broker 1 is ", small.path().display())), "{}", told.out);
-    assert!(!told.out.contains("restart"), "there is no need for one: {}", told.out);
-    // Not enough alone: what was written has to go elsewhere.
+    assert!(!told.out.contains("restart"), "no restart is needed: {}", told.out);
+    // Growing the disk this much is not enough, so replicas must also move.
     let grow = "mount -o remount,size=9m \"$DIR\"";
     operator.ends("disk-full", &["--grow-with", grow, "--move"], 0, "mended");
     for dir in operator.json("brokers log-dirs").as_array().unwrap() {
@@ -350,7 +350,7 @@ fn a_full_disk_is_grown_and_emptied() {
         assert_eq!(code(&talk.produce("spread", partition, batch_of(b"more", TimestampMs::now()))), ErrorCode::None);
     }
 
-    // What nobody needs any more is deleted, where that is said.
+    // Old records are deleted only if `--trim` is given.
     let fullest = |operator: &Operator| {
         let dirs = operator.json("brokers log-dirs");
         let used = |d: &Value| 100.0 - d["usable_bytes"].as_f64().unwrap() * 100.0 / d["total_bytes"].as_f64().unwrap();
@@ -362,7 +362,7 @@ fn a_full_disk_is_grown_and_emptied() {
     assert!(fullest(&operator) <= limit.parse::<f64>().unwrap());
 }
 
-/// One batch of a transaction, as a client writes it that does not ask the coordinator on the way.
+/// Produces one transactional batch without contacting the coordinator.
 fn write_in_transaction(talk: &Talk, topic: &str, id: &str, producer: (i64, i16)) -> ErrorCode {
     let options = BuilderOptions {
         producer_id: ProducerId(producer.0),
@@ -381,7 +381,7 @@ fn write_in_transaction(talk: &Talk, topic: &str, id: &str, producer: (i64, i16)
     code(&talk.ask_in(&request, 11).responses[0].partition_responses[0])
 }
 
-/// A transaction that its coordinator knows: begun, written to, and left alone.
+/// Starts a transaction with the coordinator, writes to it, and abandons it.
 fn begin_and_die(talk: &Talk, topic: &str, id: &str) {
     let init = InitProducerIdRequest {
         transactional_id: Some(id.to_owned()),
@@ -391,13 +391,13 @@ fn begin_and_die(talk: &Talk, topic: &str, id: &str) {
     let mut producer = (-1, -1);
     let find = FindCoordinatorRequest { key: id.to_owned(), key_type: 1, ..FindCoordinatorRequest::default() };
     let begun = wait_until(|| {
-        // The first to ask for it makes the topic that coordinators keep.
+        // The first FindCoordinator request creates the transaction state topic.
         talk.ask_in(&find, 3);
         let answer = talk.ask_in(&init, 4);
         producer = (answer.producer_id, answer.producer_epoch);
         answer.error_code == 0
     });
-    assert!(begun, "the coordinator gives no producer id");
+    assert!(begun, "the coordinator returned no producer ID");
     let add = AddPartitionsToTxnRequest {
         v3_and_below_transactional_id: id.to_owned(),
         v3_and_below_producer_id: producer.0,
@@ -409,12 +409,12 @@ fn begin_and_die(talk: &Talk, topic: &str, id: &str) {
         let answer = talk.ask_in(&add, 3);
         answer.results_by_topic_v3_and_below[0].results_by_partition[0].partition_error_code == 0
     });
-    assert!(added, "the coordinator does not take the partition");
+    assert!(added, "the coordinator did not add the partition");
     assert_eq!(write_in_transaction(talk, topic, id, producer), ErrorCode::None);
 }
 
 #[test]
-fn apache_kafka_is_left_alone_when_it_is_well_and_its_open_transactions_are_ended() {
+fn healthy_apache_kafka_is_left_unchanged_and_open_transactions_are_aborted() {
     let settings = ["transaction.partition.verification.enable=false", "transaction.state.log.num.partitions=1"];
     let directory = tempfile::tempdir().unwrap();
     let Some(kafka) = ApacheKafka::start_in("runbooks on Apache Kafka", directory, &settings) else { return };
@@ -426,14 +426,14 @@ fn apache_kafka_is_left_alone_when_it_is_well_and_its_open_transactions_are_ende
     operator.ends("broker-restart", &["1"], 5, "broken");
     operator.leaves_alone_but("billing", "payments", &["broker-restart"]);
 
-    // One that no coordinator knows of, and one that its coordinator waits for.
+    // One transaction that no coordinator knows, and one that is ongoing.
     let talk = Talk::with(&kafka.bootstrap());
     assert_eq!(write_in_transaction(&talk, "payments", "nobody", (4_242, 0)), ErrorCode::None);
     begin_and_die(&talk, "orders", "shop");
     operator.produce("payments", &lines(5));
     operator.produce("orders", &lines(5));
     let seen = || (operator.committed_records("payments"), operator.committed_records("orders"));
-    assert_eq!(seen(), (10, 0), "readers of committed records stand still");
+    assert_eq!(seen(), (10, 0), "read_committed consumers are blocked");
     std::thread::sleep(std::time::Duration::from_millis(1_100));
 
     let before = operator.picture("billing");
@@ -442,14 +442,14 @@ fn apache_kafka_is_left_alone_when_it_is_well_and_its_open_transactions_are_ende
     assert_eq!((seen(), operator.picture("billing")), ((10, 0), before), "a dry run changes nothing");
     let told = operator.ends("hanging-transaction", &["--older-than", "1s"], 4, "broken");
     assert!(told.out.contains("left: shop ends at its transaction.timeout.ms"), "{}", told.out);
-    assert_eq!(seen(), (15, 0), "what hung is aborted");
+    assert_eq!(seen(), (15, 0), "the hanging transaction is aborted");
     operator.ends("hanging-transaction", &["--older-than", "1s", "--open"], 0, "mended");
-    assert_eq!(seen(), (15, 5), "so is what was open");
+    assert_eq!(seen(), (15, 5), "the open transaction is aborted");
     operator.ends("hanging-transaction", &["--older-than", "1s", "--open"], 0, "well");
 }
 
 #[test]
-fn every_runbook_has_a_page_and_a_script_that_tells_its_exit_codes() {
+fn every_runbook_has_a_page_and_a_script_that_documents_its_exit_codes() {
     let folder = repository().join("docs/runbooks");
     let mut names: Vec<PathBuf> = std::fs::read_dir(&folder).unwrap().map(|entry| entry.unwrap().path()).collect();
     names.retain(|path| path.extension().is_some_and(|end| end == "sh") && !path.ends_with("common.sh"));
@@ -462,10 +462,7 @@ fn every_runbook_has_a_page_and_a_script_that_tells_its_exit_codes() {
         let text = std::fs::read_to_string(&page).unwrap();
         let parts = ["## Symptom", "## Look", "## Decide", "## Run", "## Over when", "## Undo"];
         let at: Vec<Option<usize>> = parts.iter().map(|part| text.find(part)).collect();
-        assert!(
-            at.iter().all(Option::is_some) && at.is_sorted(),
-            "{name} lacks a part, or has them in another order: {at:?}"
-        );
+        assert!(at.iter().all(Option::is_some) && at.is_sorted(), "{name} has missing or misordered sections: {at:?}");
         let help = ran(Command::new(&script).env("LOGBUS", logbus_bin()).arg("--help").output().unwrap());
         assert!(
             help.code == 0 && help.out.contains("\nusage: ") && help.out.contains("\nexit codes: 0 "),
@@ -477,7 +474,7 @@ fn every_runbook_has_a_page_and_a_script_that_tells_its_exit_codes() {
         let checked = ran(Command::new("sh").arg("-n").arg(&script).output().unwrap());
         assert_eq!((checked.code, checked.err.as_str()), (0, ""), "{}", script.display());
         let mode = std::os::unix::fs::PermissionsExt::mode(&std::fs::metadata(&script).unwrap().permissions());
-        assert_eq!(mode & 0o111, 0o111, "{} cannot be run", script.display());
+        assert_eq!(mode & 0o111, 0o111, "{} is not executable", script.display());
     }
 }
 

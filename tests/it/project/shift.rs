@@ -1,4 +1,4 @@
-//! The shift with curl of `docs/rest.md`, typed as it stands there, on three brokers with a group that lags.
+//! Runs the curl walkthrough from `docs/rest.md` as written, on three brokers with a lagging group.
 
 use std::process::{Command, Stdio};
 
@@ -8,19 +8,19 @@ use crate::support::harness::{ran, repository, skip, wait_until};
 use crate::support::http::ask;
 use crate::support::local_cluster::LocalCluster;
 
-/// The first block of shell below a heading.
+/// Returns the first shell block after a heading.
 fn script(heading: &str) -> String {
     let page = std::fs::read_to_string(repository().join("docs/rest.md")).unwrap();
-    let (_, below) = page.split_once(heading).expect("the heading is there");
+    let (_, below) = page.split_once(heading).expect("the heading exists");
     let (_, block) = below.split_once("```sh\n").unwrap();
     block.split_once("```").unwrap().0.to_owned()
 }
 
 #[test]
-fn a_shift_with_curl_and_jq_goes_as_its_page_says() {
+fn curl_walkthrough_runs_as_documented() {
     for tool in ["curl", "jq"] {
         if Command::new(tool).arg("--version").stdout(Stdio::null()).status().is_err() {
-            return skip("a shift with curl", &format!("no {tool}"));
+            return skip("the curl walkthrough", &format!("no {tool}"));
         }
     }
     let cluster = LocalCluster::start(
@@ -40,7 +40,7 @@ fn a_shift_with_curl_and_jq_goes_as_its_page_says() {
     cluster.tool("groups reset-offsets billing --topic orders --to-offset 2 --execute");
     cluster.tool("groups reset-offsets audit --topic orders --to-offset 14 --execute");
 
-    // The limits of a machine that does nothing else.
+    // Relax the health limits, whose defaults assume an otherwise idle machine.
     let script = script("## A shift with curl").replace("localhost:8082", &admin);
     let script = script.replace("$at/health\"", "$at/health?disk_percent=100&p99_ms=60000\"");
     let shift = ran(Command::new("sh").args(["-euc", &script]).stdin(Stdio::null()).output().unwrap());

@@ -1,4 +1,4 @@
-//! Topics that keep the last value of each key, and the internal ones, which are of that kind.
+//! Log compaction of user topics and internal topics.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -20,7 +20,7 @@ use crate::support::talk::{Talk, code};
 
 const KEYS: usize = 200;
 
-/// Writes so many batches of a value for each key; with the last one every tenth key goes.
+/// Writes `batches` batches with one value per key. The last batch has a tombstone for every tenth key.
 fn write(talk: &Talk, topic: &str, from: usize, batches: usize) -> BTreeMap<String, String> {
     let mut table = BTreeMap::new();
     for n in from..from + batches {
@@ -38,19 +38,19 @@ fn write(talk: &Talk, topic: &str, from: usize, batches: usize) -> BTreeMap<Stri
             };
         }
         let batch = Bytes::from(batch.build().unwrap());
-        // After a start the partition is without a leader for a moment, and has taken nothing then.
+        // After a start, the partition briefly has no leader. Nothing is appended then, so retrying is safe.
         let mut answered = ErrorCode::NotLeaderOrFollower;
         let is_led = || {
             answered = code(&talk.produce(topic, 0, batch.clone()));
             answered != ErrorCode::NotLeaderOrFollower
         };
-        assert!(wait_until(is_led), "nobody leads {topic}");
+        assert!(wait_until(is_led), "{topic} has no leader");
         assert_eq!(answered, ErrorCode::None);
     }
     table
 }
 
-/// What a reader of the whole topic comes to, and how many records that took.
+/// Reads the whole topic and returns the record count and the latest value of each key.
 fn read(bootstrap: &str, topic: &str) -> (usize, BTreeMap<String, String>) {
     let words = ["consume", topic, "--from-beginning", "--until", "end", "-q", "-f", "json", "-b", bootstrap];
     let told = ran(logbus(words).output().unwrap());
@@ -74,7 +74,7 @@ fn compacted_up_to(data: &Path, topic: &str) -> i64 {
 }
 
 #[test]
-fn a_compacted_topic_keeps_the_last_values_through_a_kill_and_apache_kafka_cleans_on() {
+fn compaction_keeps_the_latest_values_across_a_kill_and_a_handover_to_apache_kafka() {
     let directory = tempfile::tempdir().unwrap();
     let settings = ["log.cleaner.backoff.ms=100"];
     let Some(mut kafka) = ApacheKafka::start_in("compaction by both", directory, &settings) else { return };
@@ -98,13 +98,13 @@ fn a_compacted_topic_keeps_the_last_values_through_a_kill_and_apache_kafka_clean
         assert!(read(&bootstrap, "table").1 == by_kafka, "logbus reads what Apache Kafka has compacted");
         let before = compacted_up_to(data, "table");
         table = write(&Talk::with(&bootstrap), "table", 100, 200);
-        assert!(wait_until(|| compacted_up_to(data, "table") > before + 20_000), "logbus goes on");
+        assert!(wait_until(|| compacted_up_to(data, "table") > before + 20_000), "logbus continues compaction");
         let is_short = || {
             let (records, seen) = read(&bootstrap, "table");
             assert!(seen == table, "after compaction");
             records < 20_000
         };
-        assert!(wait_until(is_short), "most of 60,000 records are left");
+        assert!(wait_until(is_short), "most of the 60,000 records were not removed");
         broker.kill().unwrap();
         broker.wait().unwrap();
         let mut broker = start();
@@ -115,12 +115,12 @@ fn a_compacted_topic_keeps_the_last_values_through_a_kill_and_apache_kafka_clean
     assert!(read(&bootstrap, "table").1 == table, "Apache Kafka reads what logbus has compacted");
     let before = compacted_up_to(&data, "table");
     let table = write(&Talk::with(&bootstrap), "table", 300, 100);
-    assert!(wait_until(|| compacted_up_to(&data, "table") > before), "and compacts on");
+    assert!(wait_until(|| compacted_up_to(&data, "table") > before), "Apache Kafka continues compaction");
     assert!(read(&bootstrap, "table").1 == table);
 }
 
 #[test]
-fn committed_offsets_take_no_more_room_however_often_they_are_committed() {
+fn offsets_topic_stays_small_under_repeated_commits() {
     let mut broker = Broker::with(&[
         "log.cleaner.backoff.ms=100",
         "offsets.topic.num.partitions=1",
@@ -164,7 +164,7 @@ fn committed_offsets_take_no_more_room_however_often_they_are_committed() {
 }
 
 #[test]
-fn a_damaged_log_is_set_aside_and_named_while_others_are_compacted() {
+fn corrupt_log_is_reported_as_uncleanable_while_others_are_compacted() {
     let broker = Broker::with(&["log.cleaner.backoff.ms=100"]);
     let talk = Talk::with(&broker.bootstrap());
     for topic in ["damaged", "whole"] {
@@ -183,7 +183,7 @@ fn a_damaged_log_is_set_aside_and_named_while_others_are_compacted() {
     assert!(wait_until(|| compacted_up_to(&broker.data(), "whole") > 0));
     let health = || tool("health --sample 0s").out;
     assert!(wait_until(|| health().contains("replicas not compacted")), "{}", health());
-    assert!(health().contains("damaged-0 of broker 1"), "{}", health());
+    assert!(health().contains("damaged-0 on broker 1"), "{}", health());
     assert_eq!(compacted_up_to(&broker.data(), "damaged"), 0);
 }
 

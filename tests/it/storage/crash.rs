@@ -1,6 +1,6 @@
-//! `kill -9` under load: what was acknowledged before it is there after it, once and in order.
+//! `kill -9` under load: every acknowledged record survives, exactly once and in order.
 //!
-//! `LOGBUS_KILLS` says how often (3 unless told).
+//! `LOGBUS_KILLS` sets the number of kills (default 3).
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -23,7 +23,7 @@ fn runtime() -> tokio::runtime::Runtime {
     tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap()
 }
 
-/// The value of the `n`th record of a partition: its number, and bytes to give it weight.
+/// Returns the value of a partition's `n`th record: its number, padded to [`VALUE`] bytes.
 fn value(n: u64) -> Vec<u8> {
     let mut value = format!("{n:020}").into_bytes();
     value.resize(VALUE, b'.');
@@ -31,17 +31,17 @@ fn value(n: u64) -> Vec<u8> {
 }
 
 #[test]
-fn nothing_acknowledged_is_lost_doubled_or_reordered_by_kill_9() {
+fn kill_9_does_not_lose_duplicate_or_reorder_acknowledged_records() {
     kill_under_load(&[]);
 }
 
 #[test]
-fn nor_when_every_append_is_synced_before_it_is_acknowledged() {
+fn kill_9_does_not_lose_duplicate_or_reorder_records_when_every_append_is_synced() {
     kill_under_load(&["log.flush.interval.messages=1"]);
 }
 
-/// What the load and the kills know of each other: the load lasts as long as there are kills to come, and a kill waits for
-/// records to be acknowledged.
+/// State shared by the producer and the kill loop. The producer runs until the last kill, and each kill waits for more
+/// acknowledged records.
 #[derive(Default)]
 struct Load {
     delivered: AtomicU64,
@@ -60,7 +60,7 @@ fn kill_under_load(settings: &[&str]) {
         move || runtime().block_on(produce(&bootstrap, &load))
     });
     for killed in 0..from_env("LOGBUS_KILLS", 3) {
-        // After another number of records each time, so that kills fall into appends, rolls, checkpoints and starts.
+        // Vary the record count, so that kills hit appends, segment rolls, checkpoints and startup.
         let enough = load.delivered.load(Ordering::Acquire) + 1_000 + killed * 6_101 % 9_000;
         while load.delivered.load(Ordering::Acquire) < enough && !sending.is_finished() {
             std::thread::sleep(Duration::from_millis(1));
@@ -75,7 +75,7 @@ fn kill_under_load(settings: &[&str]) {
     assert_eq!(runtime().block_on(read_all(&broker.bootstrap())), sent);
 }
 
-/// Produces with idempotence until it is enough; gives the number of records of each partition.
+/// Produces idempotently until stopped, and returns the record count of each partition.
 async fn produce(bootstrap: &str, load: &Load) -> Vec<u64> {
     let cluster = Cluster::new(ClientConfig::new(vec![bootstrap.to_owned()]));
     let mut producer = Producer::new(cluster, ProducerConfig::default());
@@ -93,18 +93,18 @@ async fn produce(bootstrap: &str, load: &Load) -> Vec<u64> {
         producer.send(&record).await.unwrap();
         sent[partition] += 1;
         if number % 1000 == 999 {
-            // A pause, so that a fast machine has no gigabytes to read afterwards.
+            // Pause, so that a fast machine does not write gigabytes that must be read afterwards.
             let until = tokio::time::Instant::now() + Duration::from_millis(20);
             while tokio::time::timeout_at(until, producer.drive()).await.is_ok_and(|driven| driven.is_ok()) {}
             load.delivered.store(producer.delivered(), Ordering::Release);
         }
     }
     producer.flush().await.unwrap();
-    assert_eq!(producer.delivered(), sent.iter().sum::<u64>(), "every record was acknowledged in the end");
+    assert_eq!(producer.delivered(), sent.iter().sum::<u64>(), "every record was eventually acknowledged");
     sent
 }
 
-/// Reads every partition to its end: values must count up from 0 without a gap or a repeat. Gives their counts.
+/// Reads every partition and returns the record counts. Values must count up from 0 without gaps or duplicates.
 async fn read_all(bootstrap: &str) -> Vec<u64> {
     let cluster = Cluster::new(ClientConfig::new(vec![bootstrap.to_owned()]));
     let at = (0..PARTITIONS).map(|p| (("load".to_owned(), p), StartAt::Earliest)).collect();

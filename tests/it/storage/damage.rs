@@ -1,4 +1,4 @@
-//! A broker that was killed, and damage beyond what a kill leaves: the next start mends it and says what it did.
+//! Log recovery after a kill plus additional file damage: the next start repairs the log and logs each repair.
 
 use std::fs::{self, OpenOptions};
 use std::io::Write as _;
@@ -11,7 +11,7 @@ use logbus::wire::compression::Codec;
 use crate::support::harness::Broker;
 use crate::support::talk::{Talk, batch_of};
 
-/// Files of a kind in a partition's directory, by offset.
+/// Returns a partition's files with the given suffix, sorted by offset.
 fn files(partition: &Path, suffix: &str) -> Vec<PathBuf> {
     let entries = fs::read_dir(partition).unwrap().map(|entry| entry.unwrap().path());
     let mut found: Vec<_> = entries.filter(|path| path.to_string_lossy().ends_with(suffix)).collect();
@@ -23,13 +23,13 @@ fn name(path: &Path) -> String {
     path.file_name().unwrap().to_string_lossy().into_owned()
 }
 
-/// Lines in which the broker told of something it mended.
+/// Returns the broker's log lines about recovery.
 fn mended(broker: &Broker) -> Vec<String> {
     broker.log().lines().filter(|line| line.contains("recovery:")).map(str::to_owned).collect()
 }
 
 #[test]
-fn planted_damage_of_every_kind_is_mended_and_named_and_no_record_is_lost() {
+fn every_kind_of_damage_is_repaired_and_logged_without_losing_records() {
     let mut broker = Broker::start();
     let values: Vec<Vec<u8>> = (0..5000).map(|n| format!("{n:01000}").into_bytes()).collect();
     let talk = Talk::with(&broker.bootstrap());
@@ -54,17 +54,17 @@ fn planted_damage_of_every_kind_is_mended_and_named_and_no_record_is_lost() {
 
     broker.start_again();
     let talk = Talk::with(&broker.bootstrap());
-    assert!(talk.read("orders", 0, values.len()) == values, "every record is there, in order, once");
+    assert!(talk.read("orders", 0, values.len()) == values, "every record is read once, in order");
     for (thing, what) in [
-        (name(torn_tail), "was cut"),
-        (name(&missing_index), "was missing: rebuilt"),
-        (name(&half_written), "was discarded"),
-        ("recovery point".to_owned(), "1000000, past the log's end"),
+        (name(torn_tail), "truncated"),
+        (name(&missing_index), "rebuilt missing index"),
+        (name(&half_written), "discarded"),
+        ("recovery point".to_owned(), "1000000, which is above log end offset"),
     ] {
         broker.log_with(what);
         let told = mended(&broker);
         let lines: Vec<_> = told.iter().filter(|line| line.contains(&thing) && line.contains(what)).collect();
-        assert_eq!(lines.len(), 1, "one line says that {thing} {what}; it said\n{}", told.join("\n"));
+        assert_eq!(lines.len(), 1, "expected one line with `{thing}` and `{what}`, got:\n{}", told.join("\n"));
         assert!(lines[0].contains("WARN") && lines[0].contains("orders-0"), "{}", lines[0]);
     }
 
@@ -72,5 +72,5 @@ fn planted_damage_of_every_kind_is_mended_and_named_and_no_record_is_lost() {
     assert_eq!(talk.read("orders", 0, values.len() + 1).pop().unwrap(), b"after");
     broker.terminate();
     broker.start_again();
-    assert_eq!(mended(&broker), [""; 0], "what was mended stays so");
+    assert_eq!(mended(&broker), [""; 0], "the next start needs no repairs");
 }

@@ -1,5 +1,6 @@
-//! A log on the disk of a real broker that does not hold what was written: no client is given any of it. Where others have
-//! it, they serve, and the broker fetches it anew; where nobody has, the rest is served, and the log says what is not.
+//! Corrupt logs on a real broker: clients never receive corrupt data. If other replicas have the records, they serve
+//! them and the broker fetches them again. Otherwise the broker serves the remaining records and logs the corrupt
+//! range.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -13,7 +14,7 @@ use crate::support::talk::{Talk, batch_of, code};
 
 const SESSION: &[&str] = &["broker.session.timeout.ms=3000", "broker.heartbeat.interval.ms=500"];
 
-/// The `.log` files of a partition, by offset.
+/// Returns a partition's `.log` files, sorted by offset.
 fn segments(partition: &Path) -> Vec<PathBuf> {
     let entries = fs::read_dir(partition).unwrap().map(|entry| entry.unwrap().path());
     let mut found: Vec<_> = entries.filter(|path| path.extension().is_some_and(|kind| kind == "log")).collect();
@@ -21,7 +22,7 @@ fn segments(partition: &Path) -> Vec<PathBuf> {
     found
 }
 
-/// Where the batches of a segment begin.
+/// Returns the position of each batch in a segment.
 fn batch_positions(segment: &Path) -> Vec<usize> {
     let bytes = fs::read(segment).unwrap();
     let mut positions = Vec::new();
@@ -40,7 +41,7 @@ fn flip(path: &Path, byte: usize, bit: u8) {
 }
 
 #[test]
-fn a_single_broker_refuses_the_damaged_batch_says_where_and_serves_the_rest() {
+fn single_broker_logs_corrupt_batches_and_serves_the_rest() {
     let mut broker = Broker::start();
     let talk = Talk::with(&broker.bootstrap());
     talk.create("orders", 1, &["index.interval.bytes=250"]);
@@ -51,7 +52,7 @@ fn a_single_broker_refuses_the_damaged_batch_says_where_and_serves_the_rest() {
     broker.terminate();
     let segment = segments(&broker.data().join("orders-0")).remove(0);
     let positions = batch_positions(&segment);
-    // In the values of two, and in the offset of a third, which no checksum covers.
+    // Corrupt the values of two batches and the base offset of a third, which the CRC does not cover.
     flip(&segment, positions[7] + 100, 3);
     flip(&segment, positions[20] + 130, 0);
     flip(&segment, positions[30] + 7, 5);
@@ -69,16 +70,16 @@ fn a_single_broker_refuses_the_damaged_batch_says_where_and_serves_the_rest() {
         assert!(refused.contains(&damaged), "{refused:?}");
     }
     assert!(refused.len() <= 5, "the rest is served: {refused:?}");
-    let log = broker.log_with("damage in the log");
+    let log = broker.log_with("the log is corrupt");
     for position in [positions[7], positions[20]] {
         assert!(log.contains("orders-0/00000000000000000000.log"), "{log}");
-        assert!(log.contains(&format!("position {position} ")), "position {position}:\n{log}");
+        assert!(log.contains(&format!("invalid batch at position {position}: ")), "position {position}:\n{log}");
     }
     assert_eq!(code(&talk.produce("orders", 0, batch_of(b"more", TimestampMs::now()))), ErrorCode::None);
 }
 
 #[test]
-fn a_killed_broker_with_damage_before_sound_batches_does_not_cut_them_off() {
+fn recovery_does_not_truncate_valid_batches_after_a_corrupt_one() {
     let mut broker = Broker::start();
     let talk = Talk::with(&broker.bootstrap());
     talk.create("orders", 1, &[]);
@@ -92,17 +93,17 @@ fn a_killed_broker_with_damage_before_sound_batches_does_not_cut_them_off() {
     let size = fs::metadata(&segment).unwrap().len();
     flip(&segment, positions[7] + 100, 3);
     broker.start_again();
-    let log = broker.log_with("is damaged");
-    assert!(log.contains(&format!("the batch at position {}, offset 7, is damaged", positions[7])), "{log}");
-    assert_eq!(fs::metadata(&segment).unwrap().len(), size, "nothing is cut off");
-    // With the bit as it was, everything is there.
+    let log = broker.log_with("valid batches follow");
+    assert!(log.contains(&format!("invalid batch at position {}, offset 7 (", positions[7])), "{log}");
+    assert_eq!(fs::metadata(&segment).unwrap().len(), size, "nothing is truncated");
+    // Once the bit is restored, all records are readable.
     broker.kill();
     flip(&segment, positions[7] + 100, 3);
     broker.start_again();
     assert_eq!(Talk::with(&broker.bootstrap()).read("orders", 0, 20).len(), 20);
 }
 
-/// Three brokers with a partition of some records on all of them; broker 1 is stopped, in order or by force.
+/// Starts three brokers, replicates some records to all of them, and then stops or kills broker 1.
 fn one_stopped(word: &str) -> (LocalCluster, PathBuf, u64) {
     let cluster = LocalCluster::start(3, SESSION);
     cluster.tool("topics create clicks --assignment 1:2:3");
@@ -115,14 +116,14 @@ fn one_stopped(word: &str) -> (LocalCluster, PathBuf, u64) {
     (cluster, partition, records)
 }
 
-/// Whether broker 1 has the same bytes as broker 2.
+/// Returns whether broker 1 has the same bytes as broker 2.
 fn is_healed(cluster: &LocalCluster) -> bool {
     let of = |id: i32| segments(&cluster.node(id).join("data/clicks-0")).iter().flat_map(fs::read).collect::<Vec<_>>();
     of(1).concat() == of(2).concat()
 }
 
 #[test]
-fn a_leader_that_finds_damage_hands_over_and_fetches_it_anew() {
+fn leader_with_a_corrupt_log_resigns_and_fetches_the_records_again() {
     let (cluster, partition, records) = one_stopped("stop");
     let logs = segments(&partition);
     let positions = batch_positions(&logs[0]);
@@ -133,7 +134,7 @@ fn a_leader_that_finds_damage_hands_over_and_fetches_it_anew() {
     assert!(wait_until(|| cluster.leader("clicks", 0) == 1));
     assert_eq!(cluster.read("clicks", 0), (0..records).collect::<Vec<_>>());
     let log = || fs::read_to_string(cluster.node(1).join("broker.log")).unwrap();
-    assert!(wait_until(|| log().contains("fetched anew from the leader")), "{}", log());
+    assert!(wait_until(|| log().contains("they will be fetched from the leader again")), "{}", log());
     cluster.wait_until_in_sync();
     assert!(wait_until(|| is_healed(&cluster)), "{}", log());
     cluster.tool("partitions elect clicks:0");
@@ -142,9 +143,9 @@ fn a_leader_that_finds_damage_hands_over_and_fetches_it_anew() {
 }
 
 #[test]
-fn a_replica_whose_log_does_not_open_or_has_an_impossible_term_is_filled_by_the_others() {
-    // The length of a batch behind the last one that the index names: the end of the log is not found by walking. And the
-    // term of the last batch, of which a leader knows nothing.
+fn replica_with_an_unreadable_log_or_an_impossible_leader_epoch_is_restored_from_the_others() {
+    // Corrupt either the length of a batch after the last index entry, so that a scan cannot find the log end, or the
+    // leader epoch of the last batch, so that the leader does not know that epoch.
     for (word, from_the_end, byte) in [("stop", 2, 9), ("kill", 2, 9), ("kill", 1, 13)] {
         let (cluster, partition, records) = one_stopped(word);
         let last = segments(&partition).pop().unwrap();

@@ -1,4 +1,4 @@
-//! Disks that fill up: one refuses records until there is room, and a bound on its use keeps it from filling.
+//! Full disks: appends are rejected until space is freed, and a disk usage limit keeps a disk from filling up.
 
 use std::collections::BTreeSet;
 use std::process::Command;
@@ -10,7 +10,7 @@ use logbus::wire::messages::produce::PartitionProduceResponse;
 use crate::support::harness::{Broker, TinyDisk, logbus, ran, wait_until};
 use crate::support::talk::{Talk, batch_of, code};
 
-/// Produces records of half a megabyte until one is refused. Gives how many were taken, and the refusal.
+/// Produces 500 kB records until one is rejected. Returns the number accepted and the error response.
 fn fill(talk: &Talk, topic: &str, partition: i32) -> (usize, PartitionProduceResponse) {
     let value = vec![b'x'; 500_000];
     for written in 0..200 {
@@ -19,11 +19,11 @@ fn fill(talk: &Talk, topic: &str, partition: i32) -> (usize, PartitionProduceRes
             return (written, answer);
         }
     }
-    panic!("more than the disk can hold");
+    panic!("the disk did not fill up");
 }
 
 #[test]
-fn a_full_disk_refuses_records_and_serves_those_it_has_and_no_other_disk_is_touched() {
+fn full_disk_rejects_appends_serves_reads_and_does_not_affect_other_disks() {
     let Some(disk) = TinyDisk::mount("a full disk", 4) else { return };
     let sound = tempfile::tempdir().unwrap();
     let log_dirs = format!("log.dirs={},{}", sound.path().display(), disk.path().display());
@@ -56,24 +56,24 @@ fn a_full_disk_refuses_records_and_serves_those_it_has_and_no_other_disk_is_touc
     talk.create("later", 2, &[]);
     for partition in 0..2 {
         let produced = code(&talk.produce("later", partition, batch_of(b"served", now)));
-        assert_eq!(produced, ErrorCode::None, "new partitions go to the directory that has room");
+        assert_eq!(produced, ErrorCode::None, "new partitions go to the directory with free space");
     }
     let grown = Command::new("mount").args(["-o", "remount,size=16m"]).arg(disk.path()).status();
     assert!(grown.unwrap().success());
     for partition in full {
         let again = || code(&talk.produce("spread", partition, batch_of(b"more", now))) == ErrorCode::None;
-        assert!(wait_until(again), "there is room again; log:\n{}", broker.log());
+        assert!(wait_until(again), "appends resume after space is freed; log:\n{}", broker.log());
     }
-    let log = broker.log_with("there is room on the disk");
+    let log = broker.log_with("the disk has free space again");
     assert_eq!(
         log.lines().filter(|line| line.contains("the disk is full")).count(),
         1,
-        "one line for all of it: {log}"
+        "the full disk is logged once: {log}"
     );
 }
 
 #[test]
-fn a_broker_that_is_killed_on_a_full_disk_starts_on_it_and_takes_what_makes_room() {
+fn broker_restarts_on_a_full_disk_and_accepts_requests_that_free_space() {
     let Some(disk) = TinyDisk::mount("a start on a full disk", 24) else { return };
     let mut broker = Broker::with(&[&format!("log.dirs={}", disk.path().display())]);
     let talk = Talk::with(&broker.bootstrap());
@@ -92,18 +92,18 @@ fn a_broker_that_is_killed_on_a_full_disk_starts_on_it_and_takes_what_makes_room
     for words in
         [["topics", "trim", "trimmed", "--all", "--yes"], ["topics", "delete", "deleted", "--yes", "--if-exists"]]
     {
-        // Not a byte is left, whoever took it.
+        // Use up all remaining space.
         let mut rest = std::fs::File::create(disk.path().join(format!("rest-{kept}"))).unwrap();
         while std::io::Write::write(&mut rest, &[0; 4096]).is_ok_and(|n| n > 0) {}
         broker.kill();
         broker.start_again();
         let talk = Talk::with(&broker.bootstrap());
-        assert_eq!(talk.read("kept", 0, kept).len(), kept, "all is served");
+        assert_eq!(talk.read("kept", 0, kept).len(), kept, "all records are readable");
         assert_eq!(small(&talk, "kept"), ErrorCode::KafkaStorageError);
         let made_room = ran(logbus(words).args(["-b", &broker.bootstrap()]).output().unwrap());
         assert_eq!(made_room.code, 0, "{words:?}: {made_room:?}; log:\n{}", broker.log());
         let is_taken = || small(&talk, "kept") == ErrorCode::None;
-        assert!(wait_until(is_taken), "{words:?}: there is room, and no restart is needed; log:\n{}", broker.log());
+        assert!(wait_until(is_taken), "{words:?}: appends resume without a restart; log:\n{}", broker.log());
         kept += 1 + fill(&talk, "kept", 0).0;
     }
     let trimmed = Talk::with(&broker.bootstrap()).fetch("trimmed", 0, 10);
@@ -111,14 +111,14 @@ fn a_broker_that_is_killed_on_a_full_disk_starts_on_it_and_takes_what_makes_room
 }
 
 #[test]
-fn a_disk_that_others_filled_to_the_last_byte_is_served_after_a_kill() {
-    let Some(disk) = TinyDisk::mount("a start without a free byte", 20) else { return };
+fn disk_filled_by_other_files_is_served_after_a_kill() {
+    let Some(disk) = TinyDisk::mount("a start with no free space", 20) else { return };
     let mut broker = Broker::with(&[&format!("log.dirs={}", disk.path().display())]);
     let talk = Talk::with(&broker.bootstrap());
     talk.create("kept", 1, &[]);
     assert_eq!(code(&talk.produce("kept", 0, batch_of(b"small", TimestampMs::now()))), ErrorCode::None);
     broker.kill();
-    // It may have been given away before.
+    // The broker may already have released the reserve.
     let _ = std::fs::remove_file(disk.path().join(RESERVE_FILE));
     let rest = disk.path().join("rest");
     let mut others = std::fs::File::create(&rest).unwrap();
@@ -131,8 +131,8 @@ fn a_disk_that_others_filled_to_the_last_byte_is_served_after_a_kill() {
 }
 
 #[test]
-fn past_its_usage_bound_a_disk_loses_the_oldest_closed_segments_of_all_its_partitions() {
-    let Some(disk) = TinyDisk::mount("a bound on disk usage", 16) else { return };
+fn disk_usage_limit_deletes_the_oldest_closed_segments_across_partitions() {
+    let Some(disk) = TinyDisk::mount("the disk usage limit", 16) else { return };
     let metadata = tempfile::tempdir().unwrap();
     let broker = Broker::with(&[
         &format!("log.dirs={}", disk.path().display()),
@@ -143,7 +143,8 @@ fn past_its_usage_bound_a_disk_loses_the_oldest_closed_segments_of_all_its_parti
     let talk = Talk::with(&broker.bootstrap());
     talk.create("orders", 1, &["segment.bytes=1048576"]);
     talk.create("clicks", 1, &["segment.bytes=1048576"]);
-    // Turn by turn, so that the two are as old as each other; in all, more than the bound and less than the disk.
+    // Alternate between the topics, so that their records have the same age. The total exceeds the limit but fits on
+    // the disk.
     let value = vec![b'x'; 200_000];
     let start = TimestampMs::now() + -3_600_000;
     let mut turns = 0;
@@ -163,26 +164,28 @@ fn past_its_usage_bound_a_disk_loses_the_oldest_closed_segments_of_all_its_parti
         let files = std::fs::read_dir(disk.path().join(format!("{topic}-0"))).unwrap();
         files.filter(|f| f.as_ref().unwrap().file_name().to_string_lossy().ends_with(".log")).count()
     };
-    let lines = || broker.log().lines().filter(|line| line.contains("disk usage is over")).count();
-    // Five records fit in a segment. The lines come through a pipe, some time after what they tell of.
+    let lines =
+        || broker.log().lines().filter(|line| line.contains("deleted segment because disk usage exceeds")).count();
+    // Five records fit in a segment. Log lines arrive through a pipe, some time after the deletion.
     let all_told = || files("orders") + files("clicks") + lines() == 2 * (turns / 5);
-    assert!(wait_until(all_told), "each deleted segment has its line; log:\n{}", broker.log());
+    assert!(wait_until(all_told), "each deleted segment is logged; log:\n{}", broker.log());
     let log = broker.log();
-    let deleted: Vec<&str> = log.lines().filter(|line| line.contains("disk usage is over")).collect();
+    let deleted: Vec<&str> =
+        log.lines().filter(|line| line.contains("deleted segment because disk usage exceeds")).collect();
     let field = |line: &str, name: &str| {
         let tail = line.split(&format!("{name}=")).nth(1).unwrap_or_else(|| panic!("no {name} in {line}"));
         tail.split(' ').next().unwrap().to_owned()
     };
-    // Each record is one offset, so that a segment's base tells how old it is.
+    // Each record takes one offset, so a segment's base offset gives its age.
     let order: Vec<(i64, String)> =
         deleted.iter().map(|line| (field(line, "base_offset").parse().unwrap(), field(line, "partition"))).collect();
-    assert!(order.windows(2).all(|pair| pair[0].0 <= pair[1].0), "the oldest goes first: {order:?}");
+    assert!(order.windows(2).all(|pair| pair[0].0 <= pair[1].0), "the oldest segment is deleted first: {order:?}");
     let each_once: BTreeSet<_> = order.iter().collect();
     assert_eq!(each_once.len(), order.len(), "one line for each segment: {order:?}");
     for topic in ["orders", "clicks"] {
         let gone = order.iter().filter(|(_, partition)| *partition == format!("{topic}-0")).count();
-        assert!(gone > 0, "both partitions give: {order:?}");
-        assert_eq!(files(topic) + gone, turns / 5, "each deleted segment has its line: {order:?}");
+        assert!(gone > 0, "both partitions lose segments: {order:?}");
+        assert_eq!(files(topic) + gone, turns / 5, "each deleted segment is logged: {order:?}");
         let last = talk.fetch(topic, 0, turns as i64 - 1);
         assert_eq!((last.error_code, last.high_watermark), (0, turns as i64), "the newest records stay");
     }

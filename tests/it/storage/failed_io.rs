@@ -1,4 +1,4 @@
-//! A disk that fails once and is well again: what it failed is never taken for done, whatever it says afterwards.
+//! Transient I/O errors: a failed operation is never treated as successful, even if the disk works again afterwards.
 
 use std::io::{BufRead as _, BufReader};
 use std::path::Path;
@@ -10,11 +10,11 @@ use logbus::wire::messages::list_offsets::{ListOffsetsPartition, ListOffsetsRequ
 use crate::support::harness::{Broker, signal_term, skip, wait_until};
 use crate::support::talk::{Talk, batch_of, code};
 
-/// Makes the next system call of a kind on one file fail with EIO, and no other. Ends with its value.
+/// Makes the next call of one system call on one file fail with EIO. Dropping it ends the injection.
 struct Failing(Child);
 
 impl Failing {
-    /// `None`, and a line on stderr, where processes cannot be traced.
+    /// Prints a skip message and returns `None` if processes cannot be traced.
     fn next(test: &str, pid: u32, call: &str, file: &Path) -> Option<Failing> {
         let mut strace = Command::new("strace");
         strace.args(["-f", "-p", &pid.to_string(), "-e", &format!("trace={call}"), "-P"]).arg(file);
@@ -27,7 +27,7 @@ impl Failing {
         let lines = BufReader::new(child.stderr.take().unwrap()).lines();
         let (said, heard) = std::sync::mpsc::channel();
         std::thread::spawn(move || lines.map_while(Result::ok).for_each(|line| drop(said.send(line))));
-        // It says so once all threads are stopped that there are.
+        // strace prints "attached" once it has stopped all existing threads.
         match heard.recv_timeout(crate::support::harness::PATIENCE) {
             Ok(line) if line.contains("attached") => Some(Failing(child)),
             other => {
@@ -42,14 +42,14 @@ impl Failing {
 
 impl Drop for Failing {
     fn drop(&mut self) {
-        // It lets go of the process in order.
+        // On SIGTERM, strace detaches cleanly.
         signal_term(self.0.id());
         let _ = self.0.wait();
     }
 }
 
 #[test]
-fn a_write_or_sync_that_fails_once_is_not_tried_again_nor_acknowledged_later() {
+fn failed_write_or_sync_is_neither_retried_nor_acknowledged_later() {
     for call in ["fdatasync", "pwritev"] {
         let (first, second) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
         let log_dirs = format!("log.dirs={},{}", first.path().display(), second.path().display());
@@ -62,7 +62,7 @@ fn a_write_or_sync_that_fails_once_is_not_tried_again_nor_acknowledged_later() {
         for partition in 0..2 {
             assert_eq!(produce(&talk, partition, "first"), ErrorCode::None);
         }
-        // The first directory has the metadata.
+        // The first directory holds the metadata log.
         let failing = (0..2).find(|p| second.path().join(format!("careful-{p}")).is_dir()).unwrap();
         let file = second.path().join(format!("careful-{failing}/00000000000000000000.log"));
         let Some(once) = Failing::next("a disk that fails once", broker.pid(), call, &file) else { return };
@@ -71,19 +71,23 @@ fn a_write_or_sync_that_fails_once_is_not_tried_again_nor_acknowledged_later() {
             assert_eq!(
                 produce(&talk, failing, "again"),
                 ErrorCode::KafkaStorageError,
-                "{call}: the disk is well again"
+                "{call}: the directory stays offline after the disk recovers"
             );
         }
         drop(once);
-        assert_eq!(produce(&talk, failing, "later"), ErrorCode::KafkaStorageError, "{call}: and nobody looks");
-        assert_eq!(produce(&talk, 1 - failing, "other"), ErrorCode::None, "{call}: the other directory serves");
-        let log = broker.log_with("out of service until a restart");
+        assert_eq!(
+            produce(&talk, failing, "later"),
+            ErrorCode::KafkaStorageError,
+            "{call}: the directory stays offline after strace detaches"
+        );
+        assert_eq!(produce(&talk, 1 - failing, "other"), ErrorCode::None, "{call}: the other directory stays online");
+        let log = broker.log_with("is offline until the broker restarts");
         assert!(log.contains("Input/output error") && log.contains(&file.display().to_string()), "{call}: {log}");
 
         broker.terminate();
         broker.start_again();
         let talk = Talk::with(&broker.bootstrap());
-        // The controller hears that the directory is there again a moment after the broker is.
+        // The controller learns that the directory is back shortly after the broker starts.
         let mut served = ErrorCode::NotLeaderOrFollower;
         wait_until(|| {
             served = produce(&talk, failing, "after");
@@ -92,7 +96,7 @@ fn a_write_or_sync_that_fails_once_is_not_tried_again_nor_acknowledged_later() {
         assert_eq!(served, ErrorCode::None, "{call}");
         let end = talk.fetch("careful", failing, 0).high_watermark;
         let values = talk.read("careful", failing, usize::try_from(end).unwrap());
-        // Of what was not acknowledged, the first try may stand there and nothing else.
+        // Of the unacknowledged records, only the first attempt may be in the log.
         let expected: [&[&[u8]]; 2] = [&[b"first", b"after"], &[b"first", b"failed", b"after"]];
         assert!(expected.iter().any(|expected| values.iter().eq(expected.iter())), "{call}: {values:?}");
         assert_eq!(talk.read("careful", 1 - failing, 2), [&b"first"[..], b"other"], "{call}");
@@ -100,7 +104,7 @@ fn a_write_or_sync_that_fails_once_is_not_tried_again_nor_acknowledged_later() {
 }
 
 #[test]
-fn a_look_up_by_time_that_fails_takes_the_directory_out_of_service_and_the_broker_answers_on() {
+fn failed_timestamp_lookup_takes_only_its_log_directory_offline() {
     let (first, second) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
     let log_dirs = format!("log.dirs={},{}", first.path().display(), second.path().display());
     let broker = Broker::with(&[&log_dirs]);
@@ -117,10 +121,14 @@ fn a_look_up_by_time_that_fails_takes_the_directory_out_of_service_and_the_broke
         let answer = talk.ask(&ListOffsetsRequest { replica_id: -1, topics, ..Default::default() });
         ErrorCode::from_code(answer.topics[0].partitions[0].error_code)
     };
-    let Some(once) = Failing::next("a look-up that fails", broker.pid(), "pread64", &file) else { return };
+    let Some(once) = Failing::next("a failed timestamp lookup", broker.pid(), "pread64", &file) else { return };
     assert_eq!(look_up(&talk, failing), ErrorCode::KafkaStorageError);
     drop(once);
-    assert_eq!(look_up(&talk, 1 - failing), ErrorCode::None, "the other directory serves");
-    assert!(broker.log_with("out of service until a restart").contains("Input/output error"));
-    assert_eq!(look_up(&talk, failing), ErrorCode::KafkaStorageError, "the disk is well again, and nobody looks");
+    assert_eq!(look_up(&talk, 1 - failing), ErrorCode::None, "the other directory stays online");
+    assert!(broker.log_with("is offline until the broker restarts").contains("Input/output error"));
+    assert_eq!(
+        look_up(&talk, failing),
+        ErrorCode::KafkaStorageError,
+        "the directory stays offline after the disk recovers"
+    );
 }

@@ -1,7 +1,7 @@
-//! One bit of one file of a log is another one. Nobody is given anything else than what was written: the damage is mended
-//! from what else stands there, or the range is refused, by file and position.
+//! Flips one bit in one file of a log. Reads must never return anything other than what was written: either the damage
+//! is repaired from the other files, or reading the range fails with an error that gives the file and position.
 //!
-//! `LOGBUS_FLIPS` says how many bits are tried, one at a time.
+//! `LOGBUS_FLIPS` sets the number of bits to try, one at a time.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
@@ -21,10 +21,10 @@ fn config() -> Arc<LogConfig> {
     Arc::new(LogConfig { segment_bytes: 6000, index_interval_bytes: 400, ..LogConfig::default() })
 }
 
-/// What was written, and where it stands.
+/// The files and contents of the undamaged log.
 struct Written {
     files: BTreeMap<String, Vec<u8>>,
-    /// Batches by first offset, as they stand in the log.
+    /// Batches by base offset, as stored in the log.
     batches: BTreeMap<i64, Vec<u8>>,
     /// Timestamp and offset of every record.
     times: Vec<(i64, i64)>,
@@ -82,38 +82,38 @@ fn write() -> Written {
     Written { files, batches: stand, times, end, epochs, next_sequence: Sequence(sequence) }
 }
 
-/// What flips came to.
+/// Counts of the outcomes of flips.
 #[derive(Debug, Default)]
 struct Tally {
     flips: u64,
-    /// Nobody could see a difference.
+    /// The flip had no visible effect.
     unseen: u64,
-    /// Mended at the start, and said so.
+    /// Recovery repaired the damage and reported it.
     mended: u64,
-    /// Records after the damage are gone, as after a crash, and it was said so.
+    /// Recovery truncated the log at the damage, as after a crash, and reported it.
     cut: u64,
-    /// A range was refused, the rest was served.
+    /// Reading one range failed, and the rest was readable.
     refused: u64,
-    /// The log did not open, and said why.
+    /// The log failed to open, with an error.
     not_opened: u64,
 }
 
-/// Says where: the file, and for a segment the position.
+/// Asserts that an error gives the file and, for a segment, the position.
 fn names_the_place(fault: &LogError, what: &str) {
     let text = fault.to_string();
     let named = KINDS.iter().any(|kind| text.contains(kind)) && matches!(fault, LogError::Corrupt { .. });
     assert!(named && (!text.contains(".log") || text.contains("position")), "{what}: {text}");
 }
 
-/// Where a batch has its leader epoch, which no checksum covers, nor anything else that stands beside it.
+/// Byte range of a batch's leader epoch. Neither the CRC nor any other data can verify it.
 const TERM: std::ops::Range<usize> = 12..16;
 
-/// Whether a batch is what was written, but for its term.
+/// Returns whether a batch equals the written one, apart from its leader epoch.
 fn is_same(read: &[u8], wrote: &[u8]) -> bool {
     read.len() == wrote.len() && read[..TERM.start] == wrote[..TERM.start] && read[TERM.end..] == wrote[TERM.end..]
 }
 
-/// Whether a byte of a segment belongs to the term of a batch.
+/// Returns whether a byte of a segment is part of a batch's leader epoch.
 fn is_term(segment: &[u8], byte: usize) -> bool {
     let mut at = 0;
     while let Ok(header) = BatchHeader::parse(&segment[at..]) {
@@ -125,11 +125,11 @@ fn is_term(segment: &[u8], byte: usize) -> bool {
     false
 }
 
-/// Reads everything as a broker does for a client. Gives the offsets that were refused.
+/// Reads the whole log as a broker does for a fetch. Returns the offsets that could not be read.
 fn read_all(log: &mut Log, written: &Written, dice: &mut Dice, what: &str) -> BTreeSet<i64> {
     let mut refused = BTreeSet::new();
     let end = log.end_offset();
-    assert!(end <= written.end, "{what}: the log ends at {end}, and {} were written", written.end);
+    assert!(end <= written.end, "{what}: the log ends at {end}, but only {} records were written", written.end);
     for (&base, whole) in written.batches.range(..end.0) {
         let offset = Offset(base + dice.roll(written.batch_len(base)) as i64);
         let most = 1 + dice.roll(3000);
@@ -154,11 +154,11 @@ fn read_all(log: &mut Log, written: &Written, dice: &mut Dice, what: &str) -> BT
         log.checked(&slice);
         let mut bytes = vec![0; slice.len];
         slice.read_exact_at(&mut bytes, 0).unwrap();
-        assert!(bytes.get(..whole.len()).is_some_and(|first| is_same(first, whole)), "{what}: other bytes at {offset}");
+        assert!(bytes.get(..whole.len()).is_some_and(|first| is_same(first, whole)), "{what}: wrong bytes at {offset}");
         for batch in batches(&bytes) {
             let (header, bytes) = batch.unwrap_or_else(|e| panic!("{what}: {e}"));
             let known = written.batches.get(&header.base_offset.0);
-            assert!(known.is_some_and(|known| is_same(bytes, known)), "{what}: other bytes at {}", header.base_offset);
+            assert!(known.is_some_and(|known| is_same(bytes, known)), "{what}: wrong bytes at {}", header.base_offset);
         }
     }
     refused
@@ -172,7 +172,7 @@ impl Written {
 }
 
 fn flip_one(dir: &Path, written: &Written, dice: &mut Dice, tally: &mut Tally) {
-    // Each kind of file as often as the others, and each of its bits.
+    // Choose the file type uniformly, and then a bit within a file.
     let kind = KINDS[dice.roll(KINDS.len())];
     let of_kind: Vec<_> =
         written.files.iter().filter(|(name, bytes)| name.ends_with(kind) && !bytes.is_empty()).collect();
@@ -208,9 +208,9 @@ fn flip_one(dir: &Path, written: &Written, dice: &mut Dice, tally: &mut Tally) {
         }
     };
     let refused = read_all(&mut log, written, dice, &what);
-    assert!(refused.len() <= 20, "{what}: {} batches are refused for one bit", refused.len());
+    assert!(refused.len() <= 20, "{what}: one bit made {} batches unreadable", refused.len());
     let is_cut = log.end_offset() < end;
-    assert!(!is_cut || !report.notes.is_empty(), "{what}: records are gone, and nothing is said");
+    assert!(!is_cut || !report.notes.is_empty(), "{what}: records were truncated without a recovery note");
     for _ in 0..3 {
         let (timestamp, offset) = written.times[dice.roll(written.times.len())];
         match log.offset_for_timestamp(TimestampMs(timestamp)) {
@@ -234,7 +234,7 @@ fn flip_one(dir: &Path, written: &Written, dice: &mut Dice, tally: &mut Tally) {
 }
 
 #[test]
-fn a_flipped_bit_in_any_file_of_a_log_is_mended_or_refused_and_never_read() {
+fn flipped_bit_in_any_log_file_is_repaired_or_reported_and_never_returned() {
     let count = std::env::var("LOGBUS_FLIPS").ok().and_then(|n| n.parse().ok()).unwrap_or(1000);
     let written = write();
     let memory = Path::new("/dev/shm");
@@ -245,6 +245,6 @@ fn a_flipped_bit_in_any_file_of_a_log_is_mended_or_refused_and_never_read() {
         flip_one(dir.path(), &written, &mut dice, &mut tally);
     }
     println!("{tally:?}");
-    // Neither all refused nor all mended away: then nothing would have been tried.
+    // Each of these outcomes must occur, or the test covers too little.
     assert!(tally.refused > 0 && tally.mended > 0 && tally.cut > 0, "{tally:?}");
 }

@@ -1,4 +1,4 @@
-//! `flush.messages` and `flush.ms`: records are forced to disk when the topic says so, and the recovery point tells.
+//! `flush.messages` and `flush.ms`: records are flushed as the topic config requires, which the recovery point shows.
 
 use logbus::model::{ErrorCode, TimestampMs};
 
@@ -6,7 +6,7 @@ use crate::support::harness::{Broker, wait_until};
 use crate::support::http::get;
 use crate::support::talk::{Talk, batch_of, code};
 
-/// How far a partition was forced to disk.
+/// Returns the offset up to which a partition has been flushed.
 fn recovery_point(broker: &Broker, topic: &str) -> i64 {
     let page = get(broker, "/metrics").body;
     let name = format!("logbus_log_recoverypoint{{topic=\"{topic}\",partition=\"0\"}} ");
@@ -15,7 +15,7 @@ fn recovery_point(broker: &Broker, topic: &str) -> i64 {
 }
 
 #[test]
-fn a_topic_with_flush_messages_1_is_on_disk_with_every_answer_and_others_are_not() {
+fn flush_messages_flushes_before_the_response_only_where_it_is_set() {
     let broker = Broker::start();
     let talk = Talk::with(&broker.bootstrap());
     talk.create("careful", 1, &["flush.messages=1"]);
@@ -29,11 +29,11 @@ fn a_topic_with_flush_messages_1_is_on_disk_with_every_answer_and_others_are_not
         assert_eq!(recovery_point(&broker, "careful"), n);
         assert_eq!(recovery_point(&broker, "every-third"), n / 3 * 3);
     }
-    assert_eq!(recovery_point(&broker, "easy"), 0, "the operating system has the time that it wants");
+    assert_eq!(recovery_point(&broker, "easy"), 0, "by default, flushing is left to the operating system");
 }
 
 #[test]
-fn a_topic_with_flush_ms_is_on_disk_after_that_time_without_another_record() {
+fn flush_ms_flushes_an_idle_partition() {
     let broker = Broker::start();
     let talk = Talk::with(&broker.bootstrap());
     talk.create("timed", 1, &["flush.ms=50"]);

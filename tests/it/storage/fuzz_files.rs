@@ -1,7 +1,8 @@
-//! Mutated files of a partition: the log opens or says why not, reads what is there, and goes on.
+//! Fuzzes the files of a partition. The log must either fail to open with an error, or stay readable and usable.
 //!
-//! `LOGBUS_FUZZ` says how many mutated files there are in all, as for requests and batches in `hostile`. A long run by
-//! hand does well to bound the memory too: `(ulimit -v 4000000; LOGBUS_FUZZ=3400000 cargo test --test it -- fuzz mutated)`.
+//! `LOGBUS_FUZZ` sets the total number of mutated files, as it does for requests and batches in `malformed_requests`.
+//! For a long run, limit the memory too:
+//! `(ulimit -v 4000000; LOGBUS_FUZZ=3400000 cargo test --test it -- fuzz mutated)`.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -51,8 +52,8 @@ fn append(log: &mut Log, bytes: &[u8], epoch: i32) -> bool {
     log.append(&[BatchToAppend { header, bytes }], LeaderEpoch(epoch), NOW, &options).is_ok()
 }
 
-/// The files of a sound log that has everything: three segments with indexes, committed and aborted transactions,
-/// producer snapshots, several leader epochs; and a checkpoint of its log directory.
+/// Returns the files of a valid log: three segments with indexes, committed and aborted transactions, producer
+/// snapshots, and a checkpoint with several leader epochs.
 fn sound_files() -> BTreeMap<String, Vec<u8>> {
     let dir = tempfile::tempdir().unwrap();
     let (mut log, _) = Log::open(dir.path(), config(), RecoverySpec::default(), NOW).unwrap();
@@ -76,7 +77,7 @@ fn sound_files() -> BTreeMap<String, Vec<u8>> {
     files
 }
 
-/// Makes checksums right again, so that what stands behind them is looked at.
+/// Recomputes the checksums, so that the mutated data reaches the code behind the checksum validation.
 fn mend_checksums(name: &str, bytes: &mut [u8]) {
     if name.ends_with(".snapshot") && bytes.len() > 6 {
         let crc = crc_fast::checksum(crc_fast::CrcAlgorithm::Crc32Iscsi, &bytes[6..]) as u32;
@@ -93,7 +94,7 @@ fn mend_checksums(name: &str, bytes: &mut [u8]) {
     }
 }
 
-/// What a run came to.
+/// Counters of a fuzz run.
 #[derive(Debug, Default)]
 struct Tally {
     files: u64,
@@ -103,7 +104,7 @@ struct Tally {
     records: u64,
 }
 
-/// Everything that a broker asks of a log, on whatever it is.
+/// Opens a log and calls every operation that a broker uses.
 fn use_log(dir: &Path, spec: RecoverySpec, dice: &mut Dice, tally: &mut Tally) -> Result<(), LogError> {
     let (mut log, report) = Log::open(dir, config(), spec, NOW)?;
     tally.opened += 1;
@@ -123,9 +124,9 @@ fn use_log(dir: &Path, spec: RecoverySpec, dice: &mut Dice, tally: &mut Tally) -
             next = next.max(header.next_offset());
         }
         if next == before {
-            // A batch that is none: only where the checkpoints vouched for it, and no client reads past that.
+            // An invalid batch is allowed only in a range that the checkpoints declared valid. No client reads past it.
             let vouched = spec.recovery_point.max(spec.written) > Offset(0);
-            assert!(spec.clean_shutdown || vouched, "a reader at {before} stands still");
+            assert!(spec.clean_shutdown || vouched, "a reader is stalled at {before}");
             break;
         }
     }
@@ -143,7 +144,7 @@ fn use_log(dir: &Path, spec: RecoverySpec, dice: &mut Dice, tally: &mut Tally) -
         _ => {}
     }
     log.close_clean(NOW)?;
-    // What it closed, it opens again without a word.
+    // Reopen the log after the clean shutdown.
     let clean = RecoverySpec { clean_shutdown: true, ..RecoverySpec::default() };
     if appended && dice.roll(8) == 0 {
         let _ = Log::open(dir, config(), clean, NOW)?;
@@ -151,7 +152,7 @@ fn use_log(dir: &Path, spec: RecoverySpec, dice: &mut Dice, tally: &mut Tally) -
     Ok(())
 }
 
-/// The readers that take bytes, and the one of `dump-log`.
+/// Runs the parsers that take raw bytes, and the segment reader of `dump-log`.
 fn use_file(path: &Path, name: &str, bytes: &[u8]) {
     if name.ends_with(".snapshot") {
         let _ = ProducerStates::from_snapshot(bytes, NOW, DAY_MS);
@@ -174,13 +175,13 @@ fn use_file(path: &Path, name: &str, bytes: &[u8]) {
 }
 
 fn run(sound: &BTreeMap<String, Vec<u8>>, count: u64, mut dice: Dice) -> Tally {
-    // Memory is faster than a disk, and wears nothing out.
+    // Prefer a tmpfs, which is faster and causes no disk wear.
     let memory = Path::new("/dev/shm");
     let dir = if memory.is_dir() { tempfile::tempdir_in(memory) } else { tempfile::tempdir() }.unwrap();
     let mut tally = Tally::default();
     while tally.files < count {
         for entry in fs::read_dir(dir.path()).unwrap().map(Result::unwrap) {
-            // What is of the right name is written over.
+            // Files with the original names are overwritten below.
             if !sound.contains_key(&*entry.file_name().to_string_lossy()) {
                 fs::remove_file(entry.path()).unwrap();
             }
@@ -220,10 +221,10 @@ fn run(sound: &BTreeMap<String, Vec<u8>>, count: u64, mut dice: Dice) -> Tally {
 }
 
 #[test]
-fn mutated_files_are_mended_or_refused_without_panic_or_endless_reads() {
+fn mutated_files_are_repaired_or_rejected_without_panic_or_endless_reads() {
     let count = fuzz_rounds(10_000);
     let sound = sound_files();
-    // A long run takes every core; a short one is the same everywhere.
+    // A long run uses every core. A short run uses one thread, so that it is the same on every machine.
     let threads = if count > 100_000 { std::thread::available_parallelism().map_or(1, |n| n.get() as u64) } else { 1 };
     let tallies: Vec<Tally> = std::thread::scope(|scope| {
         let seeded = |n: u64| Dice(0x10c_f11e5 + n * 0x9e37_79b9);
@@ -239,7 +240,7 @@ fn mutated_files_are_mended_or_refused_without_panic_or_endless_reads() {
     });
     println!("{tallies:?}");
     let sum = |of: fn(&Tally) -> u64| tallies.iter().map(of).sum::<u64>();
-    // Neither all refused nor all mended away: then nothing would have been tried.
+    // Enough logs must open and return records, or the test covers too little.
     assert!(sum(|t| t.opened) > sum(|t| t.logs) / 2, "{tallies:?}");
     assert!(sum(|t| t.records) > sum(|t| t.logs), "{tallies:?}");
 }

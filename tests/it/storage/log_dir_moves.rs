@@ -1,5 +1,5 @@
-//! Replicas that move between the log directories of a broker (KIP-113, KIP-858), under load, with `kill -9` in the
-//! middle: the move goes on after the start, and every record is there once and in order.
+//! Moves replicas between the log directories of a broker (KIP-113, KIP-858) under load, with a `kill -9` during the
+//! move. The move must resume after the restart and keep every record exactly once and in order.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -40,7 +40,7 @@ impl Site {
         ran(logbus(args).output().unwrap())
     }
 
-    /// The directory of a partition, where its copy is, and how many records that lacks.
+    /// Returns the current log directory of a partition, and the directory and offset lag of its future replica.
     fn found(&self, topic: &str, partition: i32) -> (Option<String>, Option<(String, i64)>) {
         let described = self.tool(&["kafka-log-dirs", "--describe", "--topic-list", topic]);
         assert_eq!(described.code, 0, "{}", described.err);
@@ -62,7 +62,7 @@ impl Site {
         (current, future)
     }
 
-    /// The directory that a partition does not lie in.
+    /// Returns the log directory that does not hold the partition.
     fn other_dir(&self, topic: &str, partition: i32) -> String {
         let (current, _) = self.found(topic, partition);
         self.dirs.iter().find(|dir| Some(*dir) != current.as_ref()).unwrap().clone()
@@ -76,7 +76,7 @@ impl Site {
     }
 }
 
-/// The directories under `dir` that are of this topic.
+/// Returns the names of the topic's partition directories in `dir`.
 fn names(dir: &str, topic: &str) -> Vec<String> {
     let entries = std::fs::read_dir(Path::new(dir)).unwrap();
     let names = entries.map(|entry| entry.unwrap().file_name().into_string().unwrap());
@@ -84,7 +84,7 @@ fn names(dir: &str, topic: &str) -> Vec<String> {
 }
 
 #[test]
-fn a_replica_moves_to_another_directory_under_load_and_through_kill_9() {
+fn replica_moves_to_another_directory_under_load_and_across_kill_9() {
     let mut site = Site::start(&[]);
     let made = site.tool(&["topics", "create", "load", "--partitions", "1", "--config", "file.delete.delay.ms=1000"]);
     assert_eq!(made.code, 0, "{}", made.err);
@@ -94,32 +94,35 @@ fn a_replica_moves_to_another_directory_under_load_and_through_kill_9() {
         let (bootstrap, stop, sent) = (site.broker.bootstrap(), Arc::clone(&stop), Arc::clone(&sent));
         move || runtime().block_on(produce(&bootstrap, &stop, &sent))
     });
-    assert!(wait_until(|| sent.load(Ordering::Acquire) >= 10_000), "the load is on");
+    assert!(wait_until(|| sent.load(Ordering::Acquire) >= 10_000), "the load is running");
     let to = site.other_dir("load", 0);
     let plan = site.plan("load", 0, &to);
 
-    // Slow enough for the kill to come in the middle.
+    // Throttle the move, so that the kill happens before it completes.
     let reassign = ["kafka-reassign-partitions", "--reassignment-json-file", &plan];
     let begun = site.tool(&[&reassign[..], &["--execute", "--replica-alter-log-dirs-throttle", "3000000"]].concat());
     assert_eq!(begun.code, 0, "{}{}", begun.out, begun.err);
     assert!(begun.out.contains("The replica-alter-dir throttle limit was set to 3000000 B/s"), "{}", begun.out);
     let started = format!("Successfully started moving log directory to {to} for replica load-0 with broker 1");
     assert!(begun.out.contains(&started), "{}", begun.out);
-    assert!(wait_until(|| site.found("load", 0).1.is_some_and(|(dir, lag)| dir == to && lag > 0)), "its copy is shown");
+    assert!(
+        wait_until(|| site.found("load", 0).1.is_some_and(|(dir, lag)| dir == to && lag > 0)),
+        "the future replica is listed"
+    );
     let verified = site.tool(&[&reassign[..], &["--verify", "--preserve-throttles"]].concat());
     assert!(verified.out.contains("Reassignment of replica load-0-1 is still in progress"), "{}", verified.out);
 
     site.broker.kill();
     assert!(names(&to, "load").iter().all(|name| name.ends_with("-future")), "{:?}", names(&to, "load"));
     site.broker.start_again();
-    assert!(wait_until(|| site.found("load", 0).1.is_some_and(|(dir, _)| dir == to)), "the move goes on");
+    assert!(wait_until(|| site.found("load", 0).1.is_some_and(|(dir, _)| dir == to)), "the move resumes");
 
     let faster = site.tool(
         &[&reassign[..], &["--execute", "--additional", "--replica-alter-log-dirs-throttle", "500000000"]].concat(),
     );
     assert_eq!(faster.code, 0, "{}{}", faster.out, faster.err);
     assert!(wait_until(|| site.found("load", 0) == (Some(to.clone()), None)), "{:?}", site.found("load", 0));
-    // It serves from there.
+    // Appends continue in the new directory.
     let before = sent.load(Ordering::Acquire);
     assert!(wait_until(|| sent.load(Ordering::Acquire) > before + 1000));
     let verified = site.tool(&[&reassign[..], &["--verify"]].concat());
@@ -137,7 +140,7 @@ fn a_replica_moves_to_another_directory_under_load_and_through_kill_9() {
 }
 
 #[test]
-fn a_move_can_be_cancelled_and_answers_are_kafkas() {
+fn move_can_be_cancelled_and_errors_match_kafkas() {
     let site = Site::start(&["replica.alter.log.dirs.io.max.bytes.per.second=0"]);
     let made = site.tool(&["topics", "create", "stay", "--partitions", "1"]);
     assert_eq!(made.code, 0, "{}", made.err);
@@ -168,7 +171,7 @@ fn a_move_can_be_cancelled_and_answers_are_kafkas() {
     assert!(refused.out.contains("Failed to alter dir for"), "{}{}", refused.out, refused.err);
 }
 
-/// Produces with idempotence until it is told to stop; gives how many records there are.
+/// Produces idempotently until stopped, and returns the record count.
 async fn produce(bootstrap: &str, stop: &AtomicBool, sent: &AtomicU64) -> u64 {
     let cluster = Cluster::new(ClientConfig::new(vec![bootstrap.to_owned()]));
     let mut producer = Producer::new(cluster, ProducerConfig::default());
@@ -188,11 +191,11 @@ async fn produce(bootstrap: &str, stop: &AtomicBool, sent: &AtomicU64) -> u64 {
         }
     }
     producer.flush().await.unwrap();
-    assert_eq!(producer.delivered(), n, "every record was acknowledged in the end");
+    assert_eq!(producer.delivered(), n, "every record was eventually acknowledged");
     n
 }
 
-/// Reads the partition to its end: values must count up from 0 without a gap or a repeat. Gives their count.
+/// Reads the partition and returns the record count. Values must count up from 0 without gaps or duplicates.
 async fn read_all(bootstrap: &str) -> u64 {
     let cluster = Cluster::new(ClientConfig::new(vec![bootstrap.to_owned()]));
     let at = [(("load".to_owned(), 0), StartAt::Earliest)].into_iter().collect();

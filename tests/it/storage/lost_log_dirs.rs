@@ -1,5 +1,6 @@
-//! A log directory that a start cannot open, or that an empty one has taken the place of: what lies in it stays the only
-//! copy that counts, no empty log is made in its stead, and all is there once the directory is back (KIP-858).
+//! A log directory that cannot be opened at startup, or that was replaced by an empty one (KIP-858). Its replicas
+//! remain the only valid copies, the broker creates no empty logs in their place, and all records are available once
+//! the directory is back.
 
 use std::fs;
 use std::path::PathBuf;
@@ -12,8 +13,8 @@ use crate::support::talk::{Talk, batch_of, code};
 
 const PARTITIONS: i32 = 4;
 
-/// A broker with the log directories `a`, which has the metadata as well, and `b`; `orders` has a record in every
-/// partition.
+/// A broker with log directories `a`, which also holds the metadata log, and `b`. Topic `orders` has one record in
+/// every partition.
 struct Site {
     broker: Broker,
     root: tempfile::TempDir,
@@ -41,7 +42,7 @@ impl Site {
         self.root.path().join(name)
     }
 
-    /// A partition whose log lies in a directory.
+    /// Returns a partition whose log is in `dir`.
     fn partition_in(&self, dir: &str) -> i32 {
         let holds = |partition: &i32| self.dir(dir).join(format!("orders-{partition}")).exists();
         (0..PARTITIONS).find(holds).unwrap()
@@ -62,18 +63,18 @@ impl Site {
 }
 
 #[test]
-fn a_directory_that_cannot_be_opened_keeps_its_replicas_and_has_them_back_with_the_next_start() {
+fn replicas_in_a_directory_that_cannot_be_opened_return_with_the_directory() {
     let mut site = Site::start();
     let (here, lost) = (site.partition_in("a"), site.partition_in("b"));
     site.broker.terminate();
-    // Nobody can open this file.
+    // Replace the lock file with a directory, which cannot be opened even by root.
     let lock = site.dir("b").join(".lock");
     fs::remove_file(&lock).unwrap();
     fs::create_dir(&lock).unwrap();
 
     for _ in 0..2 {
         site.broker.start_again();
-        site.broker.log_with("the replica is out of service: its log directory is not there");
+        site.broker.log_with("the replica is offline because its log directory is not available");
         assert_eq!(site.read(here), 1);
         let refused = site.elect(&format!("orders:{lost} --unclean --dry-run"));
         assert!(refused.out.contains("refused: Eligible topic partition leaders are not available."), "{refused:?}");
@@ -86,7 +87,7 @@ fn a_directory_that_cannot_be_opened_keeps_its_replicas_and_has_them_back_with_t
     }
     site.broker.start_again();
     site.talk().create("new", 1, &[]);
-    assert_eq!(site.produce("new", 0), ErrorCode::None, "new replicas go where there is room");
+    assert_eq!(site.produce("new", 0), ErrorCode::None, "new replicas go to the online directory");
 
     site.broker.terminate();
     fs::remove_dir(&lock).unwrap();
@@ -97,21 +98,21 @@ fn a_directory_that_cannot_be_opened_keeps_its_replicas_and_has_them_back_with_t
 }
 
 #[test]
-fn an_empty_disk_in_the_place_of_the_last_copy_leads_only_when_that_is_given_up() {
+fn last_replica_on_a_replaced_disk_leads_only_after_an_unclean_election() {
     let mut site = Site::start();
     let lost = site.partition_in("b");
     site.broker.terminate();
     fs::rename(site.dir("b"), site.dir("away")).unwrap();
-    // A broker without a file of settings formats what is new.
+    // A broker without a config file formats new directories automatically.
     site.broker.start_again();
-    site.broker.log_with("the last replica in sync is out of service: its log directory is gone");
+    site.broker.log_with("the last in-sync replica is offline because its log directory is missing");
     assert_eq!(site.produce("orders", lost), ErrorCode::NotLeaderOrFollower);
 
     site.broker.terminate();
     fs::remove_dir_all(site.dir("b")).unwrap();
     fs::rename(site.dir("away"), site.dir("b")).unwrap();
     site.broker.start_again();
-    assert_eq!(site.read(lost), 1, "it is all there when the disk is back");
+    assert_eq!(site.read(lost), 1, "the record is available when the disk is back");
 
     site.broker.terminate();
     fs::remove_dir_all(site.dir("b")).unwrap();

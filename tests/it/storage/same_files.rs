@@ -1,4 +1,5 @@
-//! The files of a partition are Kafka's: Apache Kafka serves what logbus wrote, and logbus reads what that became.
+//! On-disk compatibility: Apache Kafka serves the files that logbus wrote, and logbus reads them after Kafka has
+//! appended.
 
 use std::fs;
 use std::process::Stdio;
@@ -31,13 +32,13 @@ fn apache_kafka_serves_a_copy_of_a_partition_directory_and_appends_to_it() {
 
     let Some(mut kafka) = ApacheKafka::start(test) else { return };
     Talk::with(&kafka.bootstrap()).create("orders", 1, &["segment.bytes=1048576"]);
-    // It makes the directory some time after it has told of the topic.
+    // Kafka creates the directory some time after it responds to CreateTopics.
     assert!(wait_until(|| kafka.data().join("orders-0").join(PARTITION_METADATA_FILE).exists()));
-    // A killed Kafka trusts nothing: it reads every batch of the copy before it serves it.
+    // After a kill, Kafka runs log recovery and validates every batch of the copy before serving it.
     kafka.kill_and_start_again_after(|data| {
         let (from, to) = (broker.data().join("orders-0"), data.join("orders-0"));
         for entry in fs::read_dir(&to).unwrap().map(Result::unwrap) {
-            // The topic's id is the cluster's own.
+            // Keep Kafka's file, because the topic ID is specific to the cluster.
             if entry.file_name() != PARTITION_METADATA_FILE {
                 fs::remove_file(entry.path()).unwrap();
             }
@@ -53,26 +54,27 @@ fn apache_kafka_serves_a_copy_of_a_partition_directory_and_appends_to_it() {
         assert!(segments > 1, "more than one segment");
     });
     let talk = Talk::with(&kafka.bootstrap());
-    assert!(talk.read("orders", 0, values.len()) == values, "Apache Kafka gives back what logbus wrote");
+    assert!(talk.read("orders", 0, values.len()) == values, "Apache Kafka returns the records that logbus wrote");
     let appended: Vec<Vec<u8>> = (0..500).map(|n| format!("appended {n}").into_bytes()).collect();
-    // One by one: the producer ids of the two clusters begin at the same number, and the copy knows those of logbus.
+    // Produce without idempotence: both clusters allocate producer IDs from the same number, and the copy has the state
+    // of logbus's producers.
     for value in &appended {
         assert_eq!(code(&talk.produce("orders", 0, batch_of(value, TimestampMs::now()))), ErrorCode::None);
     }
     values.extend(appended);
-    assert!(talk.read("orders", 0, values.len()) == values, "and what it appended itself");
+    assert!(talk.read("orders", 0, values.len()) == values, "Apache Kafka returns the records that it appended");
 
     let logs = kafka.data().join("orders-0");
     let dumped = logbus(["dump-log", "--print-data-log"]).arg(&logs).output().unwrap();
     let (text, said) = (String::from_utf8_lossy(&dumped.stdout), String::from_utf8_lossy(&dumped.stderr));
     assert!(dumped.status.success(), "{said}");
     let payloads = text.lines().filter_map(|line| Some(line.rsplit_once(" payload: ")?.1.as_bytes()));
-    assert!(payloads.eq(&values), "the dump of {} has every value in its order", logs.display());
+    assert!(payloads.eq(&values), "the dump of {} has every value in order", logs.display());
 }
 
 #[test]
-fn a_node_of_apache_kafka_goes_on_as_one_of_logbus_and_back() {
-    let Some(mut kafka) = ApacheKafka::start("one node's directory for both") else { return };
+fn apache_kafka_node_can_switch_to_logbus_and_back() {
+    let Some(mut kafka) = ApacheKafka::start("switching a node between Apache Kafka and logbus") else { return };
     let (bootstrap, properties) = (kafka.bootstrap(), kafka.properties());
     let tool = |words: &str| {
         let ran = ran(logbus(words.split_whitespace()).args(["-b", &bootstrap]).output().unwrap());
@@ -84,17 +86,17 @@ fn a_node_of_apache_kafka_goes_on_as_one_of_logbus_and_back() {
         let more: Vec<Vec<u8>> = (0..500).map(|n| format!("{by} {n}").into_bytes()).collect();
         let talk = Talk::with(&bootstrap);
         for value in &more {
-            // One that has just started may not know yet that it leads.
+            // A node that has just started may not be the leader yet.
             let mut outcome = ErrorCode::NotLeaderOrFollower;
             let has_answered = || {
                 outcome = code(&talk.produce("orders", 0, batch_of(value, TimestampMs::now())));
                 outcome != ErrorCode::NotLeaderOrFollower
             };
-            assert!(wait_until(has_answered), "somebody leads");
+            assert!(wait_until(has_answered), "the partition has a leader");
             assert_eq!(outcome, ErrorCode::None);
         }
         values.extend(more);
-        assert!(talk.read("orders", 0, values.len()) == values, "all that was written until {by}");
+        assert!(talk.read("orders", 0, values.len()) == values, "all records are readable after {by} wrote");
     };
     Talk::with(&bootstrap).create("orders", 1, &["retention.ms=100000000"]);
     write("Apache Kafka");
@@ -106,14 +108,14 @@ fn a_node_of_apache_kafka_goes_on_as_one_of_logbus_and_back() {
         let mut logbus = command.spawn().unwrap();
         assert!(wait_until(|| has_live_broker(port_of(&bootstrap))), "logbus starts on Kafka's directory");
         write("logbus");
-        assert!(tool("groups describe billing").contains(" lag 500 "), "the group is where it was");
+        assert!(tool("groups describe billing").contains(" lag 500 "), "the committed offset is unchanged");
         assert!(tool("configs describe --topic orders").contains("100000000"));
         tool("topics create later -p 2 -r 1");
         signal_term(logbus.id());
         assert!(wait_for_exit(&mut logbus).is_some_and(|status| status.success()));
     });
     write("Apache Kafka again");
-    assert!(tool("groups describe billing").contains(" lag 1,000 "), "also after logbus kept it");
+    assert!(tool("groups describe billing").contains(" lag 1,000 "), "the committed offset survives the switch back");
     assert!(tool("topics list").contains("later"));
 }
 

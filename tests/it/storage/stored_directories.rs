@@ -1,17 +1,19 @@
-//! What every released version has stored opens whole in this one. `tests/fixtures/data-directories` has a data directory of
-//! each format, made by the version that is named here and stopped in order.
+//! Checks that this version opens the data of every released version. `tests/fixtures/data-directories` has one data
+//! directory per format, written by the commit given below and shut down cleanly.
 //!
-//! Format 1 (019bd57): `orders`, 600 records in three partitions, half of them lz4, with settings of its own; a group `billing`
-//! that has read 400; `emptied`, whose three records retention has taken; a topic that was deleted.
+//! Format 1 (019bd57): `orders` has config overrides and 600 records in three partitions, half of them compressed with
+//! lz4. Group `billing` has consumed 400. Retention has deleted all three records of `emptied`. Another topic was
+//! deleted.
 //!
-//! Format 2 (since 55d4bbd; made by the broker of 44bb07e): the same, and `payments` with an aborted transaction between two that
-//! were committed; `prices`, compacted; a user with a password and a quota.
+//! Format 2 (since 55d4bbd; written by the broker of 44bb07e): the same, plus `payments` with an aborted transaction
+//! between two committed ones, the compacted topic `prices`, and a user with a password and a quota.
 //!
-//! Format 2 with a snapshot (b0e9de1): `orders` with three records, in a static quorum. Apache Kafka cannot start on it as it is
-//! stored: a metadata transaction follows the snapshot directly, and the snapshot claims `kraft.version` 1.
+//! Format 2 with a snapshot (b0e9de1): `orders` with three records, in a static quorum. Apache Kafka cannot start on it
+//! as it is stored: a metadata transaction follows the snapshot directly, and the snapshot claims `kraft.version` 1.
 //!
-//! Format 3 (made by the broker of 0516c0b): the contents of format 2, with a metadata snapshot in the form that Kafka loads. The
-//! format also adds `logbus-catch-up` and `logbus-truncation-redo`, which a cleanly stopped single node never has.
+//! Format 3 (written by the broker of 0516c0b): the contents of format 2, with a metadata snapshot in the form that
+//! Kafka loads. The format also adds `logbus-catch-up` and `logbus-truncation-redo`, which a cleanly stopped single
+//! node never has.
 
 use std::process::Command;
 
@@ -32,7 +34,7 @@ fn tool(bootstrap: &str, words: &str) -> Ran {
     ran
 }
 
-/// What must be there, whichever version looks.
+/// Asserts that the broker serves the contents of the format 1 fixture.
 fn has_all_of_format_1(broker: &str, later_topics: &str) {
     assert_eq!(tool(broker, "topics list -o name").out, format!("emptied\norders\n{later_topics}"));
     let read = tool(broker, "consume orders --from-beginning --until end").out;
@@ -46,12 +48,12 @@ fn has_all_of_format_1(broker: &str, later_topics: &str) {
 }
 
 #[test]
-fn a_directory_of_format_1_opens_whole_and_goes_on() {
+fn format_1_directory_opens_with_all_data_and_accepts_writes() {
     let mut broker = opened("format-1.tar.gz", &[]);
     has_all_of_format_1(&broker.bootstrap(), "");
     let end =
         |broker: &Broker| tool(&broker.bootstrap(), "offsets get emptied -o csv --columns offset --no-headers").out;
-    assert_eq!(end(&broker), "3\n", "offsets go on where the records ended that are gone");
+    assert_eq!(end(&broker), "3\n", "the end offset survives the deletion of all records");
     let mut produce = logbus(["produce", "emptied", "-b", &broker.bootstrap()]);
     let sent = feed(&mut produce, "d\n");
     assert_eq!(sent.code, 0, "{}", sent.err);
@@ -76,7 +78,7 @@ fn has_all_of_format_2(broker: &str) {
 }
 
 #[test]
-fn directories_of_formats_2_and_3_open_whole_also_after_a_kill() {
+fn format_2_and_3_directories_open_with_all_data_also_after_a_kill() {
     for archive in ["format-2.tar.gz", "format-3.tar.gz"] {
         let mut broker = opened(archive, &[]);
         has_all_of_format_2(&broker.bootstrap());
@@ -92,7 +94,7 @@ fn handed_back(mut broker: Broker, settings: &[&str]) -> Option<ApacheKafka> {
     let copy = tempfile::tempdir().unwrap();
     assert!(Command::new("cp").arg("-a").arg(broker.data()).arg(copy.path().join("data")).status().unwrap().success());
     let kafka = ApacheKafka::start_in("Apache Kafka on a stored directory", copy, settings)?;
-    // It accepts connections before it leads its partitions.
+    // Kafka accepts connections before it leads its partitions.
     let consume = ["consume", "orders", "--from-beginning", "--until", "end", "-b", &kafka.bootstrap()];
     assert!(wait_until(|| logbus(consume).output().unwrap().status.success()), "{}", kafka.output());
     Some(kafka)
@@ -112,7 +114,7 @@ fn apache_kafka_reads_a_directory_of_format_2_after_logbus_opened_it() {
 
 #[test]
 fn apache_kafka_starts_after_logbus_replaced_a_snapshot_of_an_earlier_release() {
-    // A lone voter never connects to its own endpoint.
+    // A single voter never connects to its own endpoint.
     let broker = opened("format-2-snapshot.tar.gz", &["controller.quorum.voters=1@127.0.0.1:9"]);
     let Some(kafka) = handed_back(broker, &["controller.quorum.voters=1@127.0.0.1:{controller}"]) else { return };
     assert_eq!(tool(&kafka.bootstrap(), "consume orders --from-beginning --until end").out, "a\nb\nc\n");

@@ -44,7 +44,7 @@ fn enable_tiering_as_kafka(data: &Path, topic: &str) {
 }
 
 #[test]
-fn a_topic_with_tiered_storage_stops_the_start_before_any_file_changes() {
+fn topic_with_tiered_storage_fails_startup_before_any_file_changes() {
     let mut broker = Broker::start();
     let talk = Talk::with(&broker.bootstrap());
     talk.create("archive", 1, &[]);

@@ -1,4 +1,5 @@
-//! An Apache Kafka for parity tests, from the jars in `.cache/kafka-libs`: one KRaft node, a small heap, free ports.
+//! Runs Apache Kafka for parity tests, from the jars in `.cache/kafka-libs`: one KRaft node with a small heap, on free
+//! ports.
 
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
@@ -9,10 +10,10 @@ use rustix::process::Pid;
 
 use crate::support::harness::{collect, free_port, has_live_broker, logbus, ran, repository, skip, wait_until};
 
-/// The words of the storage tool, up to the file of settings.
+/// Arguments of the storage tool. The path of the config file follows them.
 const FORMAT: [&str; 5] = ["format", "--standalone", "-t", "5L6g3nShT-eMCtK--X86sw", "-c"];
 
-/// The class path of Apache Kafka; `None`, and a line on stderr, when jars or Java are missing.
+/// Returns Apache Kafka's class path, or prints a skip message and returns `None` if the jars or the JDK are missing.
 pub fn class_path(test: &str) -> Option<String> {
     let libs = repository().join(".cache/kafka-libs");
     if !libs.join("complete").exists() {
@@ -26,7 +27,8 @@ pub fn class_path(test: &str) -> Option<String> {
     Some(format!("{}/*", libs.display()))
 }
 
-/// `java`, tuned to start fast: an archive of the classes that Kafka loads halves that. It is made once, beside the jars.
+/// Returns a `java` command tuned for fast startup. A class data sharing archive of Kafka's classes halves the startup
+/// time. The archive is created once, next to the jars.
 pub fn java(class_path: &str) -> Command {
     static ARCHIVE: OnceLock<PathBuf> = OnceLock::new();
     let archive = ARCHIVE.get_or_init(|| {
@@ -40,23 +42,24 @@ pub fn java(class_path: &str) -> Command {
     java_with(&format!("-XX:SharedArchiveFile={}", archive.display()), class_path)
 }
 
-/// The class path with the classes of a Java source of the repository behind it.
+/// Compiles a Java source file of the repository and returns the class path with its classes appended.
 pub fn with_classes_of(class_path: &str, source: &str) -> String {
     let mut compile = Command::new(repository().join("scripts/java-classes"));
-    let compiled = ran(compile.arg(repository().join(source)).output().expect("the script is ours"));
+    let compiled = ran(compile.arg(repository().join(source)).output().expect("scripts/java-classes runs"));
     assert_eq!(compiled.code, 0, "{source}: {}", compiled.err);
     format!("{class_path}:{}", compiled.out.trim_end())
 }
 
-/// A program of `tests/clients/java`.
+/// Returns a command that runs a program from `tests/clients/java`.
 pub fn program(class_path: &str, name: &str) -> Command {
     let mut command = java(&with_classes_of(class_path, &format!("tests/clients/java/{name}.java")));
     command.arg(name);
     command
 }
 
-/// Waits until a broker knows of all that was changed so far. Apache Kafka answers a change once its controller has it; its
-/// brokers learn of changes later, but in their order. So one more is made, to a quota of nobody, and waited for.
+/// Waits until a broker has applied all metadata changes so far. Apache Kafka responds to a change once the controller
+/// has it, and brokers apply changes later, but in order. This function therefore changes the quota of an unused client
+/// ID and waits for that change to appear.
 pub fn wait_until_caught_up(bootstrap: &str) {
     static CHANGES: AtomicU32 = AtomicU32::new(1);
     let configs = |words: &str| {
@@ -67,17 +70,17 @@ pub fn wait_until_caught_up(bootstrap: &str) {
     };
     let mark = format!("request_percentage={}", CHANGES.fetch_add(1, Ordering::Relaxed));
     configs(&format!("--alter --add-config {mark}"));
-    assert!(wait_until(|| configs("--describe").contains(&format!("{mark}.0"))), "{bootstrap} does not catch up");
+    assert!(wait_until(|| configs("--describe").contains(&format!("{mark}.0"))), "{bootstrap} did not catch up");
 }
 
 fn java_with(option: &str, class_path: &str) -> Command {
     let mut command = Command::new("java");
-    // What Java says of an archive that does not fit would stand in a tool's output.
+    // Disable JVM logging: warnings about a mismatched archive would appear in the tool's output.
     command.args([
         "-Xmx512m",
         "-XX:+UseSerialGC",
         "-XX:TieredStopAtLevel=1",
-        // Most of what a short life compiles does not run again.
+        // Compile less: in a short-lived process, most compiled code does not run again.
         "-XX:CompileThresholdScaling=5",
         "-Xlog:disable",
         option,
@@ -87,21 +90,21 @@ fn java_with(option: &str, class_path: &str) -> Command {
     command
 }
 
-/// Writes the archive at the end of a short life of a Kafka.
+/// Runs Kafka briefly and writes the class data sharing archive when it exits.
 fn archive_classes(class_path: &str, archive: &Path) {
     let directory = tempfile::tempdir().expect("a temporary directory");
     let (port, properties) = write_properties(directory.path(), &[]);
     let made = archive.with_extension(std::process::id().to_string());
     let mut life = java_with(&format!("-XX:ArchiveClassesAtExit={}", made.display()), class_path);
-    // From its source: no archive is written with a folder of classes on the class path.
+    // Run from source, because the JVM writes no archive if the class path contains a directory of classes.
     life.arg(repository().join("tests/clients/java/ShortLife.java")).arg(format!("127.0.0.1:{port}"));
     let lived = ran(life.arg(&properties).args(FORMAT).arg(&properties).output().expect("java runs"));
     assert_eq!(lived.code, 0, "{}{}", lived.out, lived.err);
-    // Where Java cannot write one, its programs start without.
+    // If the JVM could not write an archive, programs start without one.
     let _ = std::fs::rename(made, archive);
 }
 
-/// Settings of one node on free ports, the first of which is given back.
+/// Writes the config of a single node on free ports. Returns the broker port and the path of the file.
 fn write_properties(directory: &Path, more: &[&str]) -> (u16, PathBuf) {
     let (port, controller) = (free_port(), free_port());
     let text = format!(
@@ -116,7 +119,7 @@ fn write_properties(directory: &Path, more: &[&str]) -> (u16, PathBuf) {
         more.join("\n").replace("{port}", &port.to_string()).replace("{controller}", &controller.to_string())
     );
     let properties = directory.join("server.properties");
-    std::fs::write(&properties, text).expect("the directory is ours");
+    std::fs::write(&properties, text).expect("the directory is writable");
     (port, properties)
 }
 
@@ -130,19 +133,19 @@ pub struct ApacheKafka {
 }
 
 impl ApacheKafka {
-    /// Formats and starts one; `None`, and a line on stderr, when it is not installed.
+    /// Formats and starts a node, or prints a skip message and returns `None` if Kafka is not installed.
     pub fn start(test: &str) -> Option<ApacheKafka> {
         let directory = tempfile::tempdir().expect("a temporary directory");
         ApacheKafka::start_in(test, directory, &[])
     }
 
-    /// Starts one on a directory that may already hold `data/`, with more lines for its `server.properties`.
+    /// Starts a node in a directory that may already contain `data/`, with extra lines for its `server.properties`.
     pub fn start_in(test: &str, directory: tempfile::TempDir, more: &[&str]) -> Option<ApacheKafka> {
         ApacheKafka::start_with(test, directory, more, &[])
     }
 
-    /// The same with more words for the format command. `{port}` and `{controller}` in the lines stand for the ports of
-    /// the first listener and of the controller.
+    /// Like [`ApacheKafka::start_in`], with extra arguments for the format command. `{port}` and `{controller}` in the
+    /// config lines are replaced by the ports of the first listener and of the controller.
     pub fn start_with(test: &str, directory: tempfile::TempDir, more: &[&str], format: &[&str]) -> Option<ApacheKafka> {
         let class_path = class_path(test)?;
         let (port, properties) = write_properties(directory.path(), more);
@@ -164,50 +167,51 @@ impl ApacheKafka {
         self.let_it_go_first();
     }
 
-    /// Commands give a server seconds. Beside dozens of busy threads a JVM's pause lasts that long, unless it has more than
-    /// its share of the cores. Only root may give it that, as in `make soak`.
+    /// Raises the JVM's scheduling priority. Commands time out after a few seconds, and a JVM pause can last that long
+    /// when it competes with dozens of busy threads. This needs root, as in `make soak`.
     fn let_it_go_first(&self) {
         if !rustix::process::geteuid().is_root() {
             return;
         }
-        let threads = std::fs::read_dir(format!("/proc/{}/task", self.child.id())).expect("it runs");
+        let threads = std::fs::read_dir(format!("/proc/{}/task", self.child.id())).expect("Kafka is running");
         for thread in threads.filter_map(|entry| Pid::from_raw(entry.ok()?.file_name().to_str()?.parse().ok()?)) {
-            // A thread may have ended, and a container may forbid it. Those that begin later inherit it.
+            // Ignore errors: the thread may have exited, or a container may forbid this. New threads inherit the
+            // priority.
             let _ = rustix::process::setpriority_process(Some(thread), -5);
         }
     }
 
-    /// `host:port` of the broker.
+    /// Returns the broker's `host:port`.
     pub fn bootstrap(&self) -> String {
         format!("127.0.0.1:{}", self.port)
     }
 
-    /// The data directory.
+    /// Returns the data directory.
     pub fn data(&self) -> PathBuf {
         self.directory.path().join("data")
     }
 
-    /// Its `server.properties`.
+    /// Returns the path of `server.properties`.
     pub fn properties(&self) -> PathBuf {
         self.directory.path().join("server.properties")
     }
 
-    /// The class path of its tools.
+    /// Returns the class path for Kafka's tools.
     pub fn class_path(&self) -> &str {
         &self.class_path
     }
 
-    /// What it has printed.
+    /// Returns the output of the process so far.
     pub fn output(&self) -> String {
         self.output.lock().expect("the reader does not panic").clone()
     }
 
-    /// SIGKILL, and a start on the same directory and ports.
+    /// Sends SIGKILL and restarts with the same directory and ports.
     pub fn kill_and_start_again(&mut self) {
         self.kill_and_start_again_after(|_| {});
     }
 
-    /// SIGKILL, a change of the data directory, and a start on what it is then.
+    /// Sends SIGKILL, calls `change` with the data directory, and restarts.
     pub fn kill_and_start_again_after(&mut self, change: impl FnOnce(&Path)) {
         self.stop();
         change(&self.data());
@@ -228,10 +232,10 @@ impl Drop for ApacheKafka {
 }
 
 fn spawn(server: &mut Command) -> (Child, Arc<Mutex<String>>) {
-    // Why it does not start it says on standard output.
+    // Capture stdout too, because Kafka prints startup errors there.
     let (reader, writer) = std::io::pipe().expect("a pipe");
     let said = writer.try_clone().expect("a pipe");
     let child = server.stdin(Stdio::null()).stdout(said).stderr(writer).spawn().expect("java runs");
-    // The command has the other end, and goes with the caller.
+    // The command holds the write end of the pipe until the caller drops it.
     (child, collect(reader))
 }

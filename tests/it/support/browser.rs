@@ -1,4 +1,4 @@
-//! A browser that a test types into, by the protocol of Chromium's developer tools.
+//! Drives a headless Chromium through the DevTools protocol.
 
 use std::io::{BufRead as _, BufReader, Read as _, Write as _};
 use std::net::TcpStream;
@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 
 use super::harness::{PATIENCE, free_port, skip, wait_until};
 
-/// What the browser has open. It does not close the connection behind the answer.
+/// Lists the open tabs. Reads by `Content-Length`, because the browser keeps the connection open after the response.
 fn tabs(at: &str) -> std::io::Result<Value> {
     let mut stream = BufReader::new(TcpStream::connect(at)?);
     write!(stream.get_mut(), "GET /json/list HTTP/1.1\r\nHost: {at}\r\n\r\n")?;
@@ -23,7 +23,7 @@ fn tabs(at: &str) -> std::io::Result<Value> {
     Ok(serde_json::from_slice(&body).unwrap_or_default())
 }
 
-/// A tab with a page.
+/// A browser tab.
 pub struct Tab {
     browser: Child,
     socket: TcpStream,
@@ -32,7 +32,7 @@ pub struct Tab {
 }
 
 impl Tab {
-    /// Opens an address; `None`, and a line on stderr, without a browser.
+    /// Opens a URL, or prints a skip message and returns `None` if Chromium is missing.
     pub fn open(test: &str, address: &str) -> Option<Tab> {
         let (profile, port) = (tempfile::tempdir().unwrap(), free_port());
         let mut browser = Command::new("chromium");
@@ -51,7 +51,7 @@ impl Tab {
             place = page.and_then(|page| page["webSocketDebuggerUrl"].as_str().map(str::to_owned));
             place.is_some()
         });
-        let place = place.expect("the browser tells of its page");
+        let place = place.expect("the browser lists its page");
         let path = place.strip_prefix(&format!("ws://{at}")).unwrap();
         let mut socket = TcpStream::connect(&at).unwrap();
         socket.set_read_timeout(Some(PATIENCE)).unwrap();
@@ -67,12 +67,12 @@ impl Tab {
         Some(Tab { browser, socket, asked: 0, _profile: profile })
     }
 
-    /// Runs a script in the page, and gives its value.
+    /// Evaluates a script in the page and returns its value.
     pub fn run(&mut self, script: &str) -> Value {
         self.asked += 1;
         let parameters = json!({"expression": script, "returnByValue": true});
         let message = json!({"id": self.asked, "method": "Runtime.evaluate", "params": parameters}).to_string();
-        // A whole text, masked by zeros.
+        // A single WebSocket text frame with an all-zero mask.
         let mut frame = vec![0x81, 0x80 | 126];
         frame.extend(u16::try_from(message.len()).unwrap().to_be_bytes());
         frame.extend([0; 4]);
@@ -86,7 +86,7 @@ impl Tab {
         }
     }
 
-    /// Waits until the page shows a text.
+    /// Waits until the page contains `text`.
     pub fn shows(&mut self, text: &str) {
         let mut seen = Value::Null;
         let is_there = wait_until(|| {

@@ -1,4 +1,5 @@
-//! A listener before a broker that changes some of its answers: what a cluster says that refuses, or that is older.
+//! A proxy in front of a broker that rewrites responses, to imitate a cluster that returns errors or runs an older
+//! version.
 
 use std::io::{Read, Write};
 use std::net::{TcpListener, TcpStream};
@@ -15,13 +16,13 @@ use crate::support::harness::{Broker, free_port};
 
 type Rule = Box<dyn Fn(&RequestHeader, &Bytes) -> Option<Bytes> + Send + Sync>;
 
-/// The same change, made from the moment on that the switch is on.
+/// Returns a rule that applies `rule` only while `switch` is set.
 pub fn once(switch: &Arc<AtomicBool>, rule: Rule) -> Rule {
     let switch = switch.clone();
     Box::new(move |asked, frame| switch.load(Relaxed).then(|| rule(asked, frame)).flatten())
 }
 
-/// A change to the answers of one API.
+/// Returns a rule that rewrites the responses of one API.
 pub fn changed<R: Request>(change: impl Fn(&mut R::Response) + Send + Sync + 'static) -> Rule {
     Box::new(move |asked, frame| {
         if asked.api_key != R::KEY.code() {
@@ -38,8 +39,8 @@ pub fn changed<R: Request>(change: impl Fn(&mut R::Response) + Send + Sync + 'st
     })
 }
 
-/// A broker that its clients are sent to through the changes, and the address where all of their questions go through
-/// them, the first included.
+/// Starts a broker behind the proxy. Returns the broker and the proxy's address, which the broker advertises, so that
+/// all requests go through the proxy, including the first.
 pub fn faulty(settings: &[&str], rules: Vec<Rule>) -> (Broker, String) {
     let port = free_port();
     let advertised = format!("advertised.listeners=PLAINTEXT://127.0.0.1:{port}");
@@ -58,7 +59,7 @@ pub fn faulty(settings: &[&str], rules: Vec<Rule>) -> (Broker, String) {
     (broker, format!("127.0.0.1:{port}"))
 }
 
-/// Question after question, each with its answer; a client that is gone ends it.
+/// Forwards requests and responses one at a time until the client disconnects.
 fn serve(mut client: TcpStream, mut broker: TcpStream, rules: &[Rule]) -> std::io::Result<()> {
     loop {
         let question = frame(&mut client)?;

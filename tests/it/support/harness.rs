@@ -1,4 +1,4 @@
-//! A real broker process for a test: its own directory, free ports, and an end of its own choosing.
+//! Runs a real broker process for a test, with its own directory and free ports. The test chooses how it stops.
 
 use std::ffi::OsStr;
 use std::io::{BufRead, BufReader, Read, Write};
@@ -9,26 +9,26 @@ use std::sync::atomic::{AtomicU32, Ordering};
 use std::sync::{Arc, Mutex, mpsc};
 use std::time::{Duration, Instant};
 
-/// Bounds how long a process may hang before its test fails; a healthy one never waits for it.
+/// Maximum time that a test waits for a hung process. A passing test never waits this long.
 pub const PATIENCE: Duration = Duration::from_secs(300);
 
-/// The binary under test: the one that `LOGBUS_BIN` names, else the one that this build made.
+/// Returns the binary under test: `LOGBUS_BIN` if it is set, otherwise the one from this build.
 pub fn logbus_bin() -> PathBuf {
     std::env::var_os("LOGBUS_BIN").map_or_else(|| PathBuf::from(env!("CARGO_BIN_EXE_logbus")), PathBuf::from)
 }
 
-/// The root of the repository.
+/// Returns the root of the repository.
 pub fn repository() -> &'static Path {
     Path::new(env!("CARGO_MANIFEST_DIR"))
 }
 
-/// A `logbus` command that talks to a cluster.
+/// Returns a `logbus` command that is isolated from the user's environment.
 pub fn logbus(args: impl IntoIterator<Item = impl AsRef<OsStr>>) -> Command {
     let mut command = Command::new(logbus_bin());
     command.args(args).env_remove("LOGBUS_BOOTSTRAP_SERVER").env_remove("LOGBUS_PROFILE");
-    // What commands write as their way back does not belong in the repository, nor to another run of the tests.
+    // Keep undo files out of the repository and separate from other test runs.
     command.env("LOGBUS_UNDO_DIR", format!("{}/undo-{}", env!("CARGO_TARGET_TMPDIR"), std::process::id()));
-    // The profiles of whoever runs the tests are none of their business.
+    // Ignore the user's connection profiles.
     command.env("XDG_CONFIG_HOME", "/dev/null/config");
     // Mock servers are on loopback, and must not be reached through the developer's proxy.
     for name in ["http_proxy", "https_proxy", "all_proxy", "no_proxy"] {
@@ -37,18 +37,18 @@ pub fn logbus(args: impl IntoIterator<Item = impl AsRef<OsStr>>) -> Command {
     command
 }
 
-/// What a command came to.
+/// Exit code and output of a command.
 #[derive(Debug)]
 pub struct Ran {
-    /// Its exit code; -1 after a signal.
+    /// Exit code, or -1 if a signal ended the process.
     pub code: i32,
-    /// Its standard output.
+    /// Standard output.
     pub out: String,
-    /// Its standard error.
+    /// Standard error.
     pub err: String,
 }
 
-/// Reads what a command came to.
+/// Converts the output of a process to a [`CommandResult`].
 pub fn ran(output: Output) -> Ran {
     Ran {
         code: output.status.code().unwrap_or(-1),
@@ -57,20 +57,21 @@ pub fn ran(output: Output) -> Ran {
     }
 }
 
-/// Runs a command with a text on its standard input.
+/// Runs a command with `input` on its standard input.
 pub fn feed(command: &mut Command, input: &str) -> Ran {
     let command = command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
-    let mut child = command.spawn().expect("the command is there");
-    // One that stops at a bad line does not read the rest.
+    let mut child = command.spawn().expect("the command starts");
+    // Ignore errors: a command that stops at an invalid line does not read the rest.
     let _ = child.stdin.take().expect("piped").write_all(input.as_bytes());
     ran(child.wait_with_output().expect("the command is our child"))
 }
 
-/// A port that nothing listens on, and that no test was given before. It lies below those of outgoing connections: one of them
-/// could take it while its server restarts, and a client that asks too early could reach itself.
+/// Returns a free port that no test has received before. The port is below the ephemeral range, because an outgoing
+/// connection could otherwise take it while its server restarts, and a client that connects too early could connect to
+/// itself.
 pub fn free_port() -> u16 {
     static GIVEN: AtomicU32 = AtomicU32::new(0);
-    // Test programs that run at the same time begin at different ones.
+    // Concurrent test processes start at different ports.
     let first = std::process::id().wrapping_mul(397);
     loop {
         let port = 20_000 + (first.wrapping_add(GIVEN.fetch_add(1, Ordering::Relaxed)) % 12_000) as u16;
@@ -80,7 +81,7 @@ pub fn free_port() -> u16 {
     }
 }
 
-/// Says on stderr, past the test runner's capture, that a test cannot run here.
+/// Reports a skipped test on stderr, bypassing the test runner's output capture.
 pub fn skip(test: &str, missing: &str) {
     let _ = writeln!(std::io::stderr(), "SKIPPED {test}: {missing} (scripts/setup-test-env installs it)");
 }
@@ -102,12 +103,12 @@ impl Broker {
         Broker::with(&[])
     }
 
-    /// Starts a broker with settings, as `name=value`.
+    /// Starts a broker with config overrides, each as `name=value`.
     pub fn with(overrides: &[&str]) -> Broker {
         Broker::in_directory(tempfile::tempdir().expect("a temporary directory"), overrides)
     }
 
-    /// Starts a broker on the `data` that is in a directory, or will be.
+    /// Starts a broker on the `data` subdirectory of `directory`, which may not exist yet.
     pub fn in_directory(directory: tempfile::TempDir, overrides: &[&str]) -> Broker {
         let (kafka_port, admin_port) = (free_port(), free_port());
         let overrides: Vec<String> = overrides.iter().map(|&setting| setting.to_owned()).collect();
@@ -115,52 +116,54 @@ impl Broker {
         Broker { child, stderr, ready, directory, kafka_port, admin_port, overrides }
     }
 
-    /// `host:port` of the Kafka listener.
+    /// Returns the `host:port` of the Kafka listener.
     pub fn bootstrap(&self) -> String {
         format!("127.0.0.1:{}", self.kafka_port)
     }
 
-    /// The base URL of the admin daemon.
+    /// Returns the base URL of the admin daemon.
     pub fn admin(&self) -> String {
         format!("http://127.0.0.1:{}", self.admin_port)
     }
 
-    /// The data directory.
+    /// Returns the data directory.
     pub fn data(&self) -> PathBuf {
         self.directory.path().join("data")
     }
 
-    /// The line that the broker printed when it was ready.
+    /// Returns the broker's ready line.
     pub fn ready_line(&self) -> &str {
         &self.ready
     }
 
-    /// What the broker has logged so far.
+    /// Returns the broker's log so far.
     pub fn log(&self) -> String {
         self.stderr.lock().expect("the reader does not panic").clone()
     }
 
-    /// What the broker has logged once `text` is in it: its lines come through a pipe, some time after what they tell of.
+    /// Waits until the log contains `text`, and returns the log. Lines arrive through a pipe, some time after the
+    /// event.
     pub fn log_with(&self, text: &str) -> String {
-        assert!(wait_until(|| self.log().contains(text)), "the log lacks `{text}`:\n{}", self.log());
+        assert!(wait_until(|| self.log().contains(text)), "the log does not contain `{text}`:\n{}", self.log());
         self.log()
     }
 
-    /// The process id.
+    /// Returns the process ID.
     pub fn pid(&self) -> u32 {
         self.child.id()
     }
 
-    /// SIGKILL: the process has no say.
+    /// Sends SIGKILL and waits for the process to exit.
     pub fn kill(&mut self) {
         self.child.kill().expect("the broker is our child");
         self.child.wait().expect("the broker is our child");
     }
 
-    /// SIGTERM, and the controlled shutdown that follows.
+    /// Sends SIGTERM and waits for the controlled shutdown.
     pub fn terminate(&mut self) -> ExitStatus {
         signal_term(self.pid());
-        wait_for_exit(&mut self.child).unwrap_or_else(|| panic!("no end after SIGTERM; log:\n{}", self.log()))
+        wait_for_exit(&mut self.child)
+            .unwrap_or_else(|| panic!("the broker did not exit after SIGTERM; log:\n{}", self.log()))
     }
 
     /// Starts the broker again, on the same directory and ports, after [`Broker::kill`] or [`Broker::terminate`].
@@ -213,26 +216,26 @@ fn spawn(data: &Path, kafka: u16, admin: u16, overrides: &[String]) -> (Child, A
     (child, stderr, ready)
 }
 
-/// A small file system in memory, to be filled up. Dropping it unmounts it.
+/// A small tmpfs that a test can fill up. Dropping it unmounts it.
 pub struct TinyDisk {
     directory: tempfile::TempDir,
 }
 
 impl TinyDisk {
-    /// Mounts one of so many MiB; `None`, and a line on stderr, where that is not allowed.
+    /// Mounts a tmpfs of `mib` MiB, or prints a skip message and returns `None` if mounting is not permitted.
     pub fn mount(test: &str, mib: usize) -> Option<TinyDisk> {
         let directory = tempfile::tempdir().expect("a temporary directory");
         let mut mount = Command::new("mount");
         mount.args(["-t", "tmpfs", "-o", &format!("size={mib}m"), "tmpfs"]).arg(directory.path());
         let mounted = mount.stdout(Stdio::null()).stderr(Stdio::null()).status();
         if !mounted.is_ok_and(|status| status.success()) {
-            let _ = writeln!(std::io::stderr(), "SKIPPED {test}: cannot mount a tmpfs (that takes root)");
+            let _ = writeln!(std::io::stderr(), "SKIPPED {test}: cannot mount a tmpfs (needs root)");
             return None;
         }
         Some(TinyDisk { directory })
     }
 
-    /// Where it is mounted.
+    /// Returns the mount point.
     pub fn path(&self) -> &Path {
         self.directory.path()
     }
@@ -240,12 +243,12 @@ impl TinyDisk {
 
 impl Drop for TinyDisk {
     fn drop(&mut self) {
-        // Lazily: a test that failed may have left a file open.
+        // Unmount lazily, because a failed test may have left a file open.
         let _ = Command::new("umount").arg("-l").arg(self.path()).status();
     }
 }
 
-/// Gathers a stream in the background.
+/// Reads a stream into a string on a background thread.
 pub fn collect(mut stream: impl Read + Send + 'static) -> Arc<Mutex<String>> {
     let text = Arc::new(Mutex::new(String::new()));
     let sink = Arc::clone(&text);
@@ -260,10 +263,11 @@ pub fn collect(mut stream: impl Read + Send + 'static) -> Arc<Mutex<String>> {
     text
 }
 
-/// All of what [`collect`] gathers, once the stream has ended: the last of it may come after the end of the process.
+/// Waits until the stream passed to [`collect`] ends, and returns all of its text. The last bytes may arrive after the
+/// process has exited.
 pub fn whole(text: &Arc<Mutex<String>>) -> String {
-    // The reader lets go of it at the end.
-    assert!(wait_until(|| Arc::strong_count(text) == 1), "somebody still has the other end");
+    // The reader thread drops its reference at the end of the stream.
+    assert!(wait_until(|| Arc::strong_count(text) == 1), "the write end of the pipe is still open");
     text.lock().expect("the reader does not panic").clone()
 }
 
@@ -273,7 +277,7 @@ pub fn signal_term(pid: u32) {
     rustix::process::kill_process(pid, rustix::process::Signal::TERM).expect("the process is our child");
 }
 
-/// Waits for a process to end by itself; `None` when it does not.
+/// Waits for a process to exit. Returns `None` on timeout.
 pub fn wait_for_exit(child: &mut Child) -> Option<ExitStatus> {
     let mut status = None;
     wait_until(|| {
@@ -283,20 +287,20 @@ pub fn wait_for_exit(child: &mut Child) -> Option<ExitStatus> {
     status
 }
 
-/// Polls until a condition holds; whether it did before patience ran out.
+/// Polls a condition until it is true. Returns `false` if [`TEST_TIMEOUT`] expires first.
 pub fn wait_until(mut holds: impl FnMut() -> bool) -> bool {
     let began = Instant::now();
     while began.elapsed() < PATIENCE {
         if holds() {
             return true;
         }
-        // Many conditions start a process: asked too often, they take the cores from what is waited for.
+        // Back off: many conditions start a process, and frequent polls would take CPU time from the awaited work.
         std::thread::sleep((began.elapsed() / 10).clamp(Duration::from_millis(20), Duration::from_millis(500)));
     }
     holds()
 }
 
-/// Whether a Kafka server answers there and knows of a live broker: one Metadata request, v1, by hand.
+/// Returns whether a Kafka server on `port` reports a live broker, using a hand-encoded Metadata v1 request.
 pub fn has_live_broker(port: u16) -> bool {
     let ask = || -> std::io::Result<i32> {
         let mut stream = TcpStream::connect(("127.0.0.1", port))?;

@@ -1,4 +1,4 @@
-//! Requests to the admin daemon of a broker, as bytes on a socket.
+//! A minimal HTTP client for a broker's admin daemon.
 
 use std::io::{Read, Write};
 use std::net::TcpStream;
@@ -7,7 +7,7 @@ use serde_json::Value;
 
 use crate::support::harness::{Broker, PATIENCE};
 
-/// An HTTP answer: status and body.
+/// Status and body of an HTTP response.
 pub struct Answer {
     pub status: u16,
     pub body: String,
@@ -19,24 +19,24 @@ impl Answer {
     }
 }
 
-/// One request on a connection of its own.
+/// Sends one request on a new connection.
 pub fn request(broker: &Broker, method: &str, path: &str, body: &str) -> Answer {
     let authority = broker.admin().trim_start_matches("http://").to_owned();
     request_as(broker, method, path, body, &format!("Host: {authority}\r\n"))
 }
 
-/// The same with other words about who asks whom.
+/// Like [`request`], but with the given header lines, which must include `Host`.
 pub fn request_as(broker: &Broker, method: &str, path: &str, body: &str, who: &str) -> Answer {
     let authority = broker.admin().trim_start_matches("http://").to_owned();
-    ask(&authority, method, path, body, who).expect("the admin daemon answers")
+    ask(&authority, method, path, body, who).expect("the admin daemon responds")
 }
 
-/// A request to any server, which may not be there yet.
+/// Sends a request to any server. Returns an error if the server is not up yet.
 pub fn ask(authority: &str, method: &str, path: &str, body: &str, who: &str) -> std::io::Result<Answer> {
     exchange(authority, method, path, body, who).map(|(_, answer)| answer)
 }
 
-/// The same, with the status line and headers of the answer.
+/// Like [`send_to`], but also returns the status line and the response headers.
 pub fn exchange(authority: &str, method: &str, path: &str, body: &str, who: &str) -> std::io::Result<(String, Answer)> {
     let mut stream = TcpStream::connect(authority)?;
     stream.set_read_timeout(Some(PATIENCE))?;
@@ -52,11 +52,11 @@ pub fn exchange(authority: &str, method: &str, path: &str, body: &str, who: &str
     Ok((head.to_owned(), Answer { status, body }))
 }
 
-/// A body that came in pieces, each behind its length.
+/// Decodes a body with chunked transfer encoding.
 fn joined(mut pieces: &str) -> String {
     let mut whole = String::new();
     while let Some((length, rest)) = pieces.split_once("\r\n") {
-        let length = usize::from_str_radix(length, 16).expect("the length of a piece");
+        let length = usize::from_str_radix(length, 16).expect("a chunk length");
         whole.push_str(&rest[..length]);
         pieces = rest[length..].trim_start_matches("\r\n");
     }
@@ -67,7 +67,7 @@ pub fn get(broker: &Broker, path: &str) -> Answer {
     request(broker, "GET", path, "")
 }
 
-/// The path of the cluster, from the list of clusters.
+/// Returns the REST path of the cluster, from the list of clusters.
 pub fn cluster(broker: &Broker) -> String {
     let clusters = get(broker, "/v3/clusters").json();
     assert_eq!(clusters["kind"], "KafkaClusterList");

@@ -1,4 +1,4 @@
-//! A cluster of real processes for a test, made and broken by `logbus cluster`, and a load that notices gaps.
+//! A multi-process test cluster managed with `logbus cluster`, and a producer load that can detect gaps.
 
 use std::io::Write as _;
 use std::path::PathBuf;
@@ -15,19 +15,19 @@ use serde_json::Value;
 
 use crate::support::harness::{Ran, logbus, ran, wait_until};
 
-/// A cluster in a directory of its own. Dropping it kills its processes and removes the directory.
+/// A cluster in its own directory. Dropping it kills its processes and removes the directory.
 pub struct LocalCluster {
     directory: tempfile::TempDir,
     bootstrap: String,
 }
 
 impl LocalCluster {
-    /// Makes and starts one, with settings as `name=value`.
+    /// Creates and starts a cluster with config overrides, each as `name=value`.
     pub fn start(nodes: usize, settings: &[&str]) -> LocalCluster {
         LocalCluster::of(&format!("--nodes {nodes}"), settings)
     }
 
-    /// The same, made with other options of `logbus cluster start`.
+    /// Like [`LocalCluster::start`], with other options for `logbus cluster start`.
     pub fn of(options: &str, settings: &[&str]) -> LocalCluster {
         let directory = tempfile::tempdir().expect("a temporary directory");
         let mut cluster = LocalCluster { directory, bootstrap: String::new() };
@@ -38,60 +38,60 @@ impl LocalCluster {
         cluster
     }
 
-    /// Every broker, as a list to begin with.
+    /// Returns the addresses of all brokers, as bootstrap servers.
     pub fn bootstrap(&self) -> &str {
         &self.bootstrap
     }
 
-    /// The directory of the cluster, as `--dir` takes it.
+    /// Returns the cluster's directory, for `--dir`.
     pub fn directory(&self) -> PathBuf {
         self.directory.path().join("c")
     }
 
-    /// The directory of a node.
+    /// Returns a node's directory.
     pub fn node(&self, id: i32) -> PathBuf {
         self.directory.path().join(format!("c/node-{id}"))
     }
 
-    /// Runs a `logbus cluster` command on it.
+    /// Runs a `logbus cluster` subcommand on this cluster.
     pub fn run(&self, words: &str) -> Ran {
         let mut command = logbus(["cluster"]);
         command.args(words.split_whitespace()).arg("--dir").arg(self.directory());
         ran(command.output().expect("the binary is built"))
     }
 
-    /// Runs a `logbus cluster` command that must go well.
+    /// Runs a `logbus cluster` subcommand and asserts that it succeeds.
     pub fn done(&self, words: &str) -> Ran {
         let ran = self.run(words);
         assert_eq!(ran.code, 0, "cluster {words}\n{}{}", ran.out, ran.err);
         ran
     }
 
-    /// Runs a command of the toolbox against it.
+    /// Runs a native command against the cluster.
     pub fn try_tool(&self, words: &str) -> Ran {
         let mut command = logbus(words.split_whitespace());
         ran(command.args(["-b", &self.bootstrap]).output().expect("the binary is built"))
     }
 
-    /// Runs a command of the toolbox against it; it must go well.
+    /// Runs a native command against the cluster and asserts that it succeeds.
     pub fn tool(&self, words: &str) -> Ran {
         let ran = self.try_tool(words);
         assert_eq!(ran.code, 0, "{words}\n{}{}", ran.out, ran.err);
         ran
     }
 
-    /// How each node is, as `logbus cluster status -o json` has it.
+    /// Returns the status of each node, from `logbus cluster status -o json`.
     pub fn status(&self) -> Vec<Value> {
         let document: Value = serde_json::from_str(&self.done("status -o json").out).expect("a JSON document");
         document["data"].as_array().expect("a list of nodes").clone()
     }
 
-    /// The states of the nodes, in order.
+    /// Returns the state of each node, in order.
     pub fn states(&self) -> Vec<String> {
         self.status().iter().map(|node| text(&node["state"])).collect()
     }
 
-    /// The node whose controller is active, once there is one.
+    /// Waits for an active controller and returns its node ID.
     pub fn controller(&self) -> i32 {
         let mut found = None;
         wait_until(|| {
@@ -102,19 +102,19 @@ impl LocalCluster {
         i32::try_from(found.expect("an active controller")).expect("an id")
     }
 
-    /// The cluster's metadata as any broker that answers has it.
+    /// Returns the cluster metadata from any broker that responds.
     pub fn metadata(&self) -> Option<Metadata> {
         let mut config = self.client();
         config.set_timeout(Duration::from_secs(5));
         runtime().block_on(Cluster::new(config).metadata(Topics::All)).ok()
     }
 
-    /// Settings of a client that knows every broker.
+    /// Returns a client config with all brokers as bootstrap servers.
     pub fn client(&self) -> ClientConfig {
         ClientConfig::new(self.bootstrap.split(',').map(str::to_owned).collect())
     }
 
-    /// Who leads a partition, once somebody does.
+    /// Waits until a partition has a leader and returns its ID.
     pub fn leader(&self, topic: &str, partition: usize) -> i32 {
         let mut leader = -1;
         wait_until(|| {
@@ -133,15 +133,19 @@ impl LocalCluster {
             let mut partitions = metadata.topics.values().flat_map(|topic| &topic.partitions);
             partitions.all(|p| p.leader >= 0 && p.isr.len() == p.replicas.len() && p.offline.is_empty())
         };
-        assert!(wait_until(|| self.metadata().is_some_and(is_in_sync)), "replicas stay out of sync{}", self.logs());
+        assert!(
+            wait_until(|| self.metadata().is_some_and(is_in_sync)),
+            "replicas are still out of sync{}",
+            self.logs()
+        );
     }
 
-    /// Keeps one of a time on its way to a partition until the load is stopped.
+    /// Produces to a partition, one record at a time, until the load is stopped.
     pub fn load(&self, topic: &str, partition: i32) -> Load {
         Load::start(self.client(), topic.to_owned(), partition)
     }
 
-    /// The values in a partition, from its start to its end.
+    /// Reads all values of a partition.
     pub fn read(&self, topic: &str, partition: i32) -> Vec<u64> {
         runtime().block_on(async {
             let at = vec![((topic.to_owned(), partition), StartAt::Earliest)];
@@ -149,7 +153,7 @@ impl LocalCluster {
             let mut consumer = Consumer::assign(cluster, ConsumerConfig::default(), at).await.expect("a consumer");
             let mut values = Vec::new();
             loop {
-                let polled = consumer.poll(Duration::from_millis(1500)).await.expect("the broker answers");
+                let polled = consumer.poll(Duration::from_millis(1500)).await.expect("the broker responds");
                 if polled.is_empty() {
                     return values;
                 }
@@ -159,7 +163,7 @@ impl LocalCluster {
                         values.push(value.expect("a number"));
                         true
                     });
-                    consumer.used_until(topic, partition, after.expect("whole records"));
+                    consumer.used_until(topic, partition, after.expect("valid records"));
                 }
             }
         })
@@ -183,24 +187,24 @@ impl Drop for LocalCluster {
     }
 }
 
-/// One record at a time, acknowledged by all in sync, each with the number of those before it.
+/// A producer that sends one record at a time with `acks=all`. Each value is the number of records before it.
 pub struct Load {
     stop: Arc<AtomicBool>,
     sent: Arc<AtomicU64>,
     thread: JoinHandle<Sent>,
 }
 
-/// What a load came to.
+/// The result of a [`Load`].
 #[derive(Debug)]
 pub struct Sent {
-    /// Records acknowledged, numbered from 0.
+    /// Number of acknowledged records. Their values count up from 0.
     pub records: u64,
-    /// When each record was handed over, and how long its acknowledgement took.
+    /// Send time and acknowledgement latency of each record.
     pub took: Vec<(Instant, Duration)>,
 }
 
 impl Sent {
-    /// The longest time that a record waited which was sent between two moments, or waited at the first of them.
+    /// Returns the highest latency among the records that were in flight between `from` and `until`.
     pub fn longest(&self, from: Instant, until: Instant) -> Duration {
         let at = self.took.iter().filter(|(sent, took)| *sent + *took >= from && *sent <= until);
         at.map(|(_, took)| *took).max().unwrap_or_default()
@@ -219,17 +223,17 @@ impl Load {
         load
     }
 
-    /// Waits until so many more records are acknowledged.
+    /// Waits until `records` more records are acknowledged.
     pub fn wait_for_more(&self, records: u64) {
         let target = self.sent.load(Ordering::Acquire) + records;
         let has_come = wait_until(|| self.sent.load(Ordering::Acquire) >= target || self.thread.is_finished());
-        assert!(has_come && !self.thread.is_finished(), "the load stands still");
+        assert!(has_come && !self.thread.is_finished(), "the load is stalled");
     }
 
-    /// Ends the load. It fails the test if one record could not be delivered.
+    /// Stops the load. Fails the test if any record could not be delivered.
     pub fn stop(self) -> Sent {
         self.stop.store(true, Ordering::Release);
-        self.thread.join().expect("every record is acknowledged in the end")
+        self.thread.join().expect("every record is eventually acknowledged")
     }
 }
 
@@ -242,7 +246,7 @@ async fn produce(config: ClientConfig, topic: &str, partition: i32, stop: &Atomi
         let record =
             ProducerRecord { topic, partition: Some(partition), value: Some(&value), ..ProducerRecord::default() };
         let from = Instant::now();
-        producer.send(&record).await.expect("a record is taken");
+        producer.send(&record).await.expect("the producer accepts the record");
         producer.flush().await.expect("a record is acknowledged");
         took.push((from, from.elapsed()));
         sent.fetch_add(1, Ordering::AcqRel);

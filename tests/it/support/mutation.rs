@@ -1,10 +1,10 @@
-//! Bytes changed by a seeded chance.
+//! Seeded random mutation of bytes.
 
-/// A small random generator with a fixed seed: a failure is found again by running again.
+/// A small random number generator with a fixed seed, so that failures are reproducible.
 pub struct Dice(pub u64);
 
 impl Dice {
-    /// A number from 0 up to and without `below`.
+    /// Returns a number in `0..below`.
     pub fn roll(&mut self, below: usize) -> usize {
         self.0 ^= self.0 << 13;
         self.0 ^= self.0 >> 7;
@@ -13,7 +13,7 @@ impl Dice {
     }
 }
 
-/// Values that lengths and counts like to be when someone means harm.
+/// Extreme values for length and count fields.
 pub const NASTY: [[u8; 4]; 5] =
     [[0x7f, 0xff, 0xff, 0xff], [0xff; 4], [0x80, 0, 0, 0], [0, 0, 0xff, 0xff], [0xff, 0xff, 0xff, 0x7f]];
 
@@ -39,7 +39,7 @@ pub fn mutate(dice: &mut Dice, bytes: &mut Vec<u8>) {
     }
 }
 
-/// How many mutated inputs of a kind to try.
+/// Returns the number of mutated inputs to try: `LOGBUS_FUZZ`, or the default.
 pub fn fuzz_rounds(unless_told: u64) -> u64 {
     std::env::var("LOGBUS_FUZZ").ok().and_then(|n| n.parse().ok()).unwrap_or(unless_told)
 }

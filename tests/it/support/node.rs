@@ -1,4 +1,4 @@
-//! A `logbus broker` process by a file of settings that a test may change between two starts.
+//! A `logbus broker` process with a config file that a test can change between restarts.
 
 use std::fs;
 use std::path::PathBuf;
@@ -7,10 +7,10 @@ use std::sync::{Arc, Mutex};
 
 use crate::support::harness::{collect, logbus, ran, signal_term, wait_for_exit, wait_until};
 
-/// The id of every cluster that is formatted here.
+/// Cluster ID used to format every node.
 const CLUSTER: &str = "MkU3OEVBNTcwNTJENDM2Qg";
 
-/// A running one; it ends with its value.
+/// A running node. Dropping it kills the process.
 pub struct Node {
     home: tempfile::TempDir,
     child: Option<Child>,
@@ -18,12 +18,12 @@ pub struct Node {
 }
 
 impl Node {
-    /// Formats a directory for these settings, and starts on it.
+    /// Formats a directory for this config and starts the node.
     pub fn start(settings: &str) -> Node {
         Node::formatted(settings, &[])
     }
 
-    /// The same with more words for the format command.
+    /// Like [`Node::start`], with extra arguments for the format command.
     pub fn formatted(settings: &str, more: &[&str]) -> Node {
         let mut node = Node { home: tempfile::tempdir().unwrap(), child: None, log: Arc::default() };
         node.set(settings);
@@ -37,19 +37,19 @@ impl Node {
         node
     }
 
-    /// Its `server.properties`.
+    /// Returns the path of `server.properties`.
     pub fn config(&self) -> PathBuf {
         self.home.path().join("server.properties")
     }
 
-    /// Writes other settings, for the next start.
+    /// Replaces the config for the next start.
     pub fn set(&self, settings: &str) {
         let data = self.home.path().join("data");
         let text = format!("log.dirs={}\nlogbus.admin.listener=\n{settings}\n", data.display());
         fs::write(self.config(), text).unwrap();
     }
 
-    /// Starts it after a stop. It may not be up yet, or never be.
+    /// Starts the node after a stop, without waiting for it to become ready.
     pub fn start_again(&mut self) {
         let mut command = logbus(["broker", "--config"]);
         command.arg(self.config()).env("LOGBUS_LOG", "info,openraft=error");
@@ -58,28 +58,28 @@ impl Node {
         self.child = Some(child);
     }
 
-    /// A controlled shutdown.
+    /// Performs a controlled shutdown.
     pub fn stop(&mut self) {
         let mut child = self.child.take().unwrap();
         signal_term(child.id());
         assert!(wait_for_exit(&mut child).is_some_and(|status| status.success()), "{}", self.log());
     }
 
-    /// SIGKILL: for one that is not up, and would wait for the others.
+    /// Sends SIGKILL. Use this for a node that is not ready and would wait for the other nodes.
     pub fn stop_hard(&mut self) {
         let mut child = self.child.take().unwrap();
         child.kill().unwrap();
         child.wait().unwrap();
     }
 
-    /// What it has logged since its last start.
+    /// Returns the log since the last start.
     pub fn log(&self) -> String {
         self.log.lock().unwrap().clone()
     }
 
-    /// Waits until it has logged this.
+    /// Waits until the log contains `text`.
     pub fn says(&self, text: &str) {
-        assert!(wait_until(|| self.log().contains(text)), "the log lacks `{text}`:\n{}", self.log());
+        assert!(wait_until(|| self.log().contains(text)), "the log does not contain `{text}`:\n{}", self.log());
     }
 }
 

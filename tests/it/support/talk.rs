@@ -1,4 +1,4 @@
-//! A client for tests: one connection, asked and answered in order, so that a test reads as a conversation.
+//! A blocking test client that sends requests in order on one connection.
 
 use std::time::Duration;
 
@@ -18,7 +18,7 @@ use logbus::wire::messages::produce::{
 };
 use logbus::wire::schema::Request;
 
-/// A client of one cluster.
+/// A blocking client of one cluster.
 pub struct Talk {
     runtime: tokio::runtime::Runtime,
     cluster: Cluster,
@@ -26,12 +26,12 @@ pub struct Talk {
 }
 
 impl Talk {
-    /// Connects.
+    /// Connects with the default client ID.
     pub fn with(bootstrap: &str) -> Talk {
         Talk::of(ClientConfig::new(vec![bootstrap.to_owned()]))
     }
 
-    /// Connects under a client id.
+    /// Connects with the given client ID.
     pub fn named(client_id: &str, bootstrap: &str) -> Talk {
         let client_id = client_id.to_owned();
         Talk::of(ClientConfig { client_id, ..ClientConfig::new(vec![bootstrap.to_owned()]) })
@@ -44,24 +44,24 @@ impl Talk {
         Talk { runtime, cluster, connection }
     }
 
-    /// Sends a request and gives its answer.
+    /// Sends a request and returns the response.
     pub fn ask<R: Request>(&self, request: &R) -> R::Response {
         self.runtime.block_on(self.connection.send(request)).unwrap()
     }
 
-    /// Sends a request in one version.
+    /// Sends a request in the given version.
     pub fn ask_in<R: Request>(&self, request: &R, version: i16) -> R::Response {
         self.runtime.block_on(self.connection.send_in(request, version, PATIENCE)).unwrap()
     }
 
-    /// Sends two requests, the second without waiting for the answer to the first.
+    /// Sends two requests without waiting for the first response.
     pub fn ask_both_in<R: Request>(&self, requests: [&R; 2], version: i16) -> [R::Response; 2] {
         let send = |request| self.connection.send_in(request, version, PATIENCE);
         let (first, second) = self.runtime.block_on(async { tokio::join!(send(requests[0]), send(requests[1])) });
         [first.unwrap(), second.unwrap()]
     }
 
-    /// Creates a topic with settings, as `name=value`.
+    /// Creates a topic with configs, each as `name=value`.
     pub fn create(&self, topic: &str, partitions: i32, settings: &[&str]) {
         let configs = settings.iter().map(|setting| {
             let (name, value) = setting.split_once('=').unwrap();
@@ -78,7 +78,7 @@ impl Talk {
         assert_eq!(answer.topics[0].error_code, 0, "{:?}", answer.topics[0].error_message);
     }
 
-    /// Sends one batch as it is, and gives what the partition says of it.
+    /// Produces one batch unchanged and returns the partition's response.
     pub fn produce(&self, topic: &str, partition: i32, batch: impl Into<Bytes>) -> PartitionProduceResponse {
         let data = PartitionProduceData { index: partition, records: Some(batch.into()) };
         let topic =
@@ -89,7 +89,7 @@ impl Talk {
         answer.responses.remove(0).partition_responses.remove(0)
     }
 
-    /// Sends values through the producer of the tools, idempotently, and waits until all are acknowledged.
+    /// Produces values with the idempotent producer of the tools and waits until all are acknowledged.
     pub fn produce_all(&self, topic: &str, partition: i32, codec: Codec, values: impl IntoIterator<Item = Vec<u8>>) {
         let compression = Compression::of(codec);
         self.runtime.block_on(async {
@@ -108,12 +108,12 @@ impl Talk {
         });
     }
 
-    /// Asks once for records of a partition from an offset on, and gives its part of the answer.
+    /// Sends one Fetch request and returns the partition's response.
     pub fn fetch(&self, topic: &str, partition: i32, fetch_offset: i64) -> PartitionData {
         self.fetch_at_most(topic, partition, fetch_offset, 1 << 20)
     }
 
-    /// The same, of at most so many bytes; one batch comes anyway.
+    /// Like [`TestClient::fetch`], with a size limit. The first batch is returned even if it is larger.
     pub fn fetch_at_most(&self, topic: &str, partition: i32, fetch_offset: i64, bytes: i32) -> PartitionData {
         let partition =
             FetchPartition { partition, fetch_offset, partition_max_bytes: bytes, ..FetchPartition::default() };
@@ -123,7 +123,7 @@ impl Talk {
         answer.responses.remove(0).partitions.remove(0)
     }
 
-    /// The values of a partition from its start on, until there are `count` of them.
+    /// Reads `count` values from the start of a partition.
     pub fn read(&self, topic: &str, partition: i32, count: usize) -> Vec<Vec<u8>> {
         let at = vec![((topic.to_owned(), partition), StartAt::Earliest)];
         self.runtime.block_on(async {
@@ -146,14 +146,14 @@ impl Talk {
     }
 }
 
-/// A batch of one record.
+/// Builds a batch with one record.
 pub fn batch_of(value: &[u8], timestamp: TimestampMs) -> Vec<u8> {
     let mut builder = BatchBuilder::new(BuilderOptions::default());
     builder.append(&RecordToWrite { timestamp, key: Some(b"key"), value: Some(value), ..RecordToWrite::default() });
     builder.build().unwrap()
 }
 
-/// The error of a partition's answer.
+/// Returns the error code of a partition's produce response.
 pub fn code(answer: &PartitionProduceResponse) -> ErrorCode {
     ErrorCode::from_code(answer.error_code)
 }

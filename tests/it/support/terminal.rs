@@ -1,23 +1,23 @@
-//! A real terminal for what draws on one: a pane of tmux, with keys to press and text to read.
+//! Runs terminal UIs in a tmux pane, sends keys to them and reads the screen.
 
 use std::path::Path;
 use std::process::Command;
 
 use crate::support::harness::{logbus, skip, wait_until};
 
-/// A command in a terminal of 120 by 40. Dropping it ends both.
+/// A command running in a 120x40 terminal. Dropping it ends both.
 pub struct Terminal {
-    /// Where tmux has its socket: nobody else's server is touched.
+    /// Directory of a private tmux socket, so that no other tmux server is affected.
     directory: tempfile::TempDir,
 }
 
 impl Terminal {
-    /// Runs a `logbus` command; `None`, and a line on stderr, without tmux.
+    /// Runs a `logbus` command, or prints a skip message and returns `None` if tmux is missing.
     pub fn run(test: &str, args: &[&str], undo: &Path) -> Option<Terminal> {
         let terminal = Terminal { directory: tempfile::tempdir().expect("a temporary directory") };
         let command = logbus(args);
         let mut tmux = terminal.tmux();
-        // What a command says at its end stays to be read.
+        // Keep the pane after the command exits, so that its last output can be read.
         tmux.args(["start-server", ";", "set-option", "-g", "remain-on-exit", "on", ";"]);
         tmux.args(["new-session", "-d", "-s", "it", "-x", "120", "-y", "40"]).arg(command.get_program());
         tmux.args(command.get_args());
@@ -45,33 +45,33 @@ impl Terminal {
         tmux
     }
 
-    /// Types a text.
+    /// Types literal text.
     pub fn types(&self, text: &str) {
         self.send(&["-l", text]);
     }
 
-    /// Presses a key by tmux's name: `Enter`, `Escape`.
+    /// Presses a key, given by its tmux name, such as `Enter` or `Escape`.
     pub fn press(&self, key: &str) {
         self.send(&[key]);
     }
 
     fn send(&self, words: &[&str]) {
         let sent = self.tmux().args(["send-keys", "-t", "it"]).args(words).status();
-        assert!(sent.is_ok_and(|status| status.success()), "tmux takes no keys");
+        assert!(sent.is_ok_and(|status| status.success()), "tmux send-keys failed");
     }
 
-    /// What can be read now.
+    /// Returns the text on the screen.
     pub fn text(&self) -> String {
-        let shown = self.tmux().args(["capture-pane", "-p", "-t", "it"]).output().expect("tmux is there");
+        let shown = self.tmux().args(["capture-pane", "-p", "-t", "it"]).output().expect("tmux is installed");
         String::from_utf8_lossy(&shown.stdout).into_owned()
     }
 
-    /// Waits until words can be read, and returns all of the text.
+    /// Waits until the screen contains a string, and returns the whole screen.
     pub fn shows(&self, words: &str) -> String {
         self.shows_one_of(&[words])
     }
 
-    /// Waits until one of several can be read.
+    /// Waits until the screen contains any of the strings, and returns the whole screen.
     pub fn shows_one_of(&self, words: &[&str]) -> String {
         let mut text = String::new();
         let is_there = wait_until(|| {

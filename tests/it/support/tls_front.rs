@@ -1,4 +1,4 @@
-//! A TLS listener in front of a plain one, with a certificate of `tests/fixtures/tls`.
+//! A TLS proxy in front of a plaintext listener, with a certificate from `tests/fixtures/tls`.
 
 use std::sync::Arc;
 
@@ -9,18 +9,18 @@ use tokio_rustls::TlsAcceptor;
 
 use crate::support::harness::repository;
 
-/// A running one; it ends with its value.
+/// A running proxy. Dropping it stops the proxy.
 pub struct TlsFront {
     _runtime: tokio::runtime::Runtime,
 }
 
-/// The path of a fixture.
+/// Returns the path of a TLS fixture.
 pub fn fixture(name: &str) -> String {
     repository().join("tests/fixtures/tls").join(name).display().to_string()
 }
 
 impl TlsFront {
-    /// Listens on `port` with the certificate and key of a PEM file, and hands everything on to `target`.
+    /// Listens on `port` with the certificate and key from a PEM file, and forwards all connections to `target`.
     pub fn start(port: u16, pem: &str, target: String) -> TlsFront {
         let chain: Vec<_> = CertificateDer::pem_file_iter(fixture(pem)).unwrap().collect::<Result<_, _>>().unwrap();
         let key = PrivateKeyDer::from_pem_file(fixture(pem)).unwrap();
@@ -38,7 +38,7 @@ impl TlsFront {
             while let Ok((socket, _)) = listener.accept().await {
                 let (acceptor, target) = (acceptor.clone(), target.clone());
                 tokio::spawn(async move {
-                    // A client that does not like the certificate goes away; that is what some tests are about.
+                    // Some tests expect the client to reject the certificate and disconnect.
                     let Ok(mut inside) = acceptor.accept(socket).await else { return };
                     let Ok(mut outside) = TcpStream::connect(target).await else { return };
                     let _ = tokio::io::copy_bidirectional(&mut inside, &mut outside).await;

@@ -1,8 +1,8 @@
-//! The rows on settings, versions, storage and metadata.
+//! The rows about configs, API versions, storage and metadata.
 
 use super::*;
 
-/// Rows 13 and 14: settings of a topic and of a broker, the rate of replication in the form that Kafka takes.
+/// Rows 13 and 14: topic and broker configs, and the replication throttle in the form that Kafka accepts.
 pub(super) fn kafka_configs(site: &Site) {
     let configs = "kafka-configs.sh --bootstrap-server localhost:9092";
     let topic = format!("{configs} --alter --entity-type topics --entity-name clicks");
@@ -19,7 +19,7 @@ pub(super) fn kafka_configs(site: &Site) {
     site.done(&format!("{topic} --delete-config min.insync.replicas"));
 
     let alone = site.run("kafka-configs --alter --add-config replica.throttle.rate=50000000");
-    assert_eq!(alone.code, 1, "the documents' shorthand names no cluster");
+    assert_eq!(alone.code, 1, "the shorthand from the docs has no bootstrap server");
     let broker = format!("{configs} --alter --entity-type brokers --entity-name 1");
     let rates = "leader.replication.throttled.rate=50000000,follower.replication.throttled.rate=50000000";
     assert_eq!(site.done(&format!("{broker} --add-config {rates}")).out, "Completed updating config for broker 1.\n");
@@ -38,7 +38,7 @@ pub(super) fn kafka_configs(site: &Site) {
     assert_eq!((&cleared["brokers"], &cleared["whole_topics"]), (&serde_json::json!({}), &serde_json::json!([])));
 }
 
-/// Row 19 under Kafka's own name.
+/// Row 19, with the Kafka-named tool.
 pub(super) fn kafka_broker_api_versions(site: &Site) {
     let versions = site.done("kafka-broker-api-versions.sh --bootstrap-server localhost:9092").out;
     let head = format!("{} (id: 1 rack: null isFenced: false) -> (\n", site.bootstrap);
@@ -46,7 +46,7 @@ pub(super) fn kafka_broker_api_versions(site: &Site) {
     assert!(versions.contains("\n\tProduce(0): 0 to 13 [usable: 13],\n") && versions.ends_with("\n)\n"), "{versions}");
 }
 
-/// Row 17 under Kafka's own name.
+/// Row 17, with the Kafka-named tool.
 pub(super) fn kafka_storage(site: &Site) {
     let id = site.done("kafka-storage.sh random-uuid").out;
     assert_eq!(id.trim().len(), 22, "{id}");
@@ -70,7 +70,7 @@ pub(super) fn kafka_storage(site: &Site) {
     );
 }
 
-/// Row 18: the state that the metadata log comes to, under both names of the tool.
+/// Row 18: the metadata image built from the metadata log, with both names of the tool.
 pub(super) fn kafka_metadata(site: &Site) {
     let file = "--snapshot …/__cluster_metadata-0/00000000000000000000.log";
     for tool in ["kafka-metadata.sh", "kafka-metadata-shell"] {
@@ -89,7 +89,7 @@ pub(super) fn kafka_metadata(site: &Site) {
     assert_eq!((talk.code, talk.out.as_str()), (0, expected), "{}", talk.err);
 }
 
-/// Row 20: the JSON that ZooKeeper held.
+/// Row 20: the JSON that Kafka used to store in ZooKeeper.
 pub(super) fn zookeeper_shell(site: &Site) {
     let shell = |words: &str| {
         let said = site.done(&format!("zookeeper-shell.sh localhost:9092 {words}")).out;
@@ -137,6 +137,6 @@ pub(super) fn format_storage(site: &Site) {
     assert!(meta.contains(&format!("cluster.id={id}")) && meta.contains("node.id=1\n"), "{meta}");
     let again = site.run(&format!("logbus storage format --config server.properties --cluster-id {id}"));
     assert_eq!(again.code, 1, "{}{}", again.out, again.err);
-    assert!(again.err.contains("\nhint: --ignore-formatted"), "{}", again.err);
+    assert!(again.err.contains("\nhint: use --ignore-formatted"), "{}", again.err);
     fs::remove_dir_all(data).unwrap();
 }

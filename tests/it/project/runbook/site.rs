@@ -1,8 +1,8 @@
-//! A cluster with Kafka's names on a PATH, and commands that keep running on it.
+//! A shell with the Kafka-named tools on its PATH, and long-running commands started from it.
 
 use super::*;
 
-/// A cluster, and a shell beside it.
+/// A cluster and a working directory for shell commands.
 pub(super) struct Site {
     pub(super) bootstrap: String,
     pub(super) data: PathBuf,
@@ -23,7 +23,8 @@ impl Site {
         Site { bootstrap, data, directory }
     }
 
-    /// The line as a shell would run it, with this cluster's address and directory for those of the documents.
+    /// Returns a shell command for `line`, with the address and data directory from the docs replaced by this
+    /// cluster's.
     pub(super) fn shell(&self, line: &str) -> Command {
         let line = line.replace("localhost:9092", &self.bootstrap).replace('…', &self.data.display().to_string());
         let path = std::env::var("PATH").unwrap_or_default();
@@ -38,7 +39,7 @@ impl Site {
         ran(self.shell(line).stdin(Stdio::null()).output().unwrap())
     }
 
-    /// Runs a line that must go well, and gives what it says.
+    /// Runs a line, asserts that it succeeds, and returns its output.
     pub(super) fn done(&self, line: &str) -> Ran {
         let ran = self.run(line);
         assert_eq!(ran.code, 0, "{line}\n{}{}", ran.out, ran.err);
@@ -57,13 +58,13 @@ impl Site {
         document["data"].clone()
     }
 
-    /// Every record of a topic, as `logbus consume` has it in JSON.
+    /// Returns every record of a topic, as the JSON that `logbus consume` prints.
     pub(super) fn records(&self, topic: &str) -> Vec<Value> {
         let read = self.done(&format!("logbus consume {topic} --from-beginning --until end -f json --quiet"));
         read.out.lines().map(|line| serde_json::from_str(line).unwrap()).collect()
     }
 
-    /// The first segment of the lowest partition that has records.
+    /// Returns the first segment of the lowest partition that has records.
     pub(super) fn segment(&self, topic: &str) -> PathBuf {
         let files = (0..6).map(|p| self.data.join(format!("{topic}-{p}/00000000000000000000.log")));
         let mut written = files.filter(|file| fs::metadata(file).is_ok_and(|meta| meta.len() > 0));
@@ -71,7 +72,7 @@ impl Site {
     }
 }
 
-/// A tool that runs until it is told to stop.
+/// A tool that runs until it is stopped.
 pub(super) struct Running {
     pub(super) child: Child,
     pub(super) out: Arc<Mutex<String>>,
@@ -92,15 +93,15 @@ impl Running {
 
     pub(super) fn wait_for_lines(&self, count: usize) -> Vec<String> {
         let came = wait_until(|| self.lines().len() >= count);
-        assert!(came, "{count} lines awaited, came:\n{}{}", self.out.lock().unwrap(), self.err.lock().unwrap());
+        assert!(came, "expected {count} lines, got:\n{}{}", self.out.lock().unwrap(), self.err.lock().unwrap());
         self.lines()
     }
 
-    /// Ctrl-C.
+    /// Sends SIGINT and returns the exit code and stderr.
     pub(super) fn interrupt(mut self) -> (Option<i32>, String) {
         let pid = rustix::process::Pid::from_raw(self.child.id().cast_signed()).unwrap();
         rustix::process::kill_process(pid, rustix::process::Signal::INT).unwrap();
-        let status = wait_for_exit(&mut self.child).expect("Ctrl-C ends it");
+        let status = wait_for_exit(&mut self.child).expect("the tool exits on SIGINT");
         (status.code(), whole(&self.err))
     }
 }
