@@ -5,7 +5,7 @@ import signal
 
 from shell import wait_until
 
-DISK_TROUBLE = ("out of service", "No space left", "Input/output error", "Read-only file system")
+DISK_TROUBLE = ("is offline", "are offline", "No space left", "Input/output error", "Read-only file system")
 TROUBLE_SECONDS = 30
 
 
