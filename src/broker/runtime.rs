@@ -16,6 +16,7 @@ pub mod flusher;
 pub mod groups;
 pub mod housekeeping;
 pub mod internal_topics;
+mod isr_proposals;
 pub mod lifecycle;
 pub mod log_dirs;
 pub mod logins;

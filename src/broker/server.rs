@@ -56,6 +56,7 @@ use super::runtime::replicas::Replicas;
 use super::runtime::replication::{Replication, ReplicationSettings, isr};
 use super::runtime::response_cache::ResponseCache;
 use super::runtime::transactions::{TransactionCoordinator, end_decided};
+use crate::runtime::peers::security::Toward;
 use logbus_config::{BrokerConfig, Role};
 use logbus_log::keep_open_at_most;
 use logbus_model::{OFFSETS_TOPIC, TRANSACTIONS_TOPIC, TimestampMs, Uuid, address};
@@ -140,6 +141,8 @@ impl Server {
             warn!("{warning}");
         }
         let mut certificates = Certificates::open(&config)?;
+        let to_controllers = certificates.outbound(Toward::Controllers);
+        let to_brokers = certificates.outbound(Toward::Brokers);
         let audit = Audit::begin(&config).map_err(StartError::Unsupported)?;
         let (controller_sockets, sockets) = bind(&config).await?;
         let (controller_addresses, mut addresses) = (addresses_of(&controller_sockets)?, addresses_of(&sockets)?);
@@ -154,7 +157,9 @@ impl Server {
         let servers = config.controller_quorum_bootstrap_servers().to_vec();
         let mut registration = None;
         let (quorum, local): (Arc<dyn Quorum>, _) = if config.has_role(Role::Controller) {
-            let (part, image) = control_plane.enter_async(quorum::take_part(&settings, servers, publish)).await?;
+            let (part, image) = control_plane
+                .enter_async(quorum::start_controller(&settings, &to_controllers, servers, publish))
+                .await?;
             metadata.seed(image);
             let quorum: Arc<dyn Quorum> = part;
             let rules = TableRules::new((*config).clone());
@@ -164,18 +169,23 @@ impl Server {
                 control_plane.enter(|| Controller::start(settings, rules, Arc::clone(&quorum), Arc::clone(&metadata)));
             (quorum, Some(controller))
         } else {
-            let (observer, image) = control_plane.enter(|| quorum::observe(&settings, servers, publish))?;
+            let (observer, image) =
+                control_plane.enter(|| quorum::start_observer(&settings, &to_controllers, servers, publish))?;
             metadata.seed(image);
             let quorum: Arc<dyn Quorum> = observer;
             (quorum, None)
         };
         let patience = Duration::from_millis(u64::try_from(config.broker_session_timeout_ms() / 2).unwrap_or(4500));
-        let controller = ControllerLink::new(local, Arc::clone(&quorum), config.node_id(), patience);
+        let controller = ControllerLink::open(local, Arc::clone(&quorum), &to_controllers, config.node_id(), patience);
         tokio::spawn(controller.clone().mind_absence());
 
         let replicas = Replicas::new(config.node_id(), dirs, page_cache_bound(&config));
-        let replication =
-            Replication::new(ReplicationSettings::from_config(&config), Arc::clone(&replicas), Arc::clone(&metadata));
+        let replication = Replication::with_security(
+            ReplicationSettings::from_config(&config),
+            to_brokers.security.clone(),
+            Arc::clone(&replicas),
+            Arc::clone(&metadata),
+        );
         let news = Arc::<DirectoryReports>::default();
         let mover = Mover {
             me: config.node_id(),
@@ -207,7 +217,7 @@ impl Server {
             cleaner: Cleaner::default(),
             groups,
             transactions,
-            peers: Peers::new(&config, Arc::clone(&metadata)),
+            peers: Peers::with_security(&config, to_brokers.security, Arc::clone(&metadata)),
             producer_ids: ProducerIdStock::new(config.node_id()),
             fetch_sessions: Mutex::new(FetchSessions::new(slots, FETCH_SESSION_EVICTION_MS, look_at_all)),
             access: Access::new(&config, Arc::clone(&audit)),

@@ -2,6 +2,9 @@
 
 use std::net::IpAddr;
 
+use x509_parser::asn1_rs::{Any, Tag};
+use x509_parser::prelude::{AttributeTypeAndValue, GeneralName, X509Certificate, X509Name};
+
 use super::der::{Damaged, Der, tag};
 
 /// The fields of an X.509 certificate that logbus uses. Signature verification is left to rustls.
@@ -24,23 +27,24 @@ pub struct Certificate {
 impl Certificate {
     /// Parses a DER certificate.
     pub fn parse(der: &[u8]) -> Result<Certificate, Damaged> {
-        let mut tbs = Der::new(der).enter(tag::SEQUENCE)?.enter(tag::SEQUENCE)?;
-        tbs.take_if(tag::CONTEXT_0)?;
-        tbs.take(tag::INTEGER)?;
-        tbs.take(tag::SEQUENCE)?;
-        let issuer = name(tbs.enter(tag::SEQUENCE)?)?;
-        let mut validity = tbs.enter(tag::SEQUENCE)?;
-        let (not_before, not_after) = (time(&mut validity)?, time(&mut validity)?);
-        let subject = name(tbs.enter(tag::SEQUENCE)?)?;
-        tbs.take(tag::SEQUENCE)?;
+        let certificate = decode(der)?;
         let (mut dns_names, mut ip_addresses) = (Vec::new(), Vec::new());
-        while !tbs.is_empty() {
-            let element = tbs.next()?;
-            if element.tag == tag::CONTEXT_3 {
-                alternative_names(element.body, &mut dns_names, &mut ip_addresses)?;
+        let alternative_names = certificate.subject_alternative_name().map_err(|_| Damaged)?;
+        for name in alternative_names.iter().flat_map(|extension| &extension.value.general_names) {
+            match *name {
+                GeneralName::DNSName(name) => dns_names.push(name.to_owned()),
+                GeneralName::IPAddress(bytes) => ip_addresses.extend(ip_address(bytes)),
+                _ => {}
             }
         }
-        Ok(Certificate { subject, issuer, not_before, not_after, dns_names, ip_addresses })
+        Ok(Certificate {
+            subject: short_name(certificate.subject()),
+            issuer: short_name(certificate.issuer()),
+            not_before: certificate.validity().not_before.timestamp(),
+            not_after: certificate.validity().not_after.timestamp(),
+            dns_names,
+            ip_addresses,
+        })
     }
 
     /// Returns whether the certificate matches a host, by the rules of Java's HTTPS check. An IP address must be a
@@ -77,15 +81,13 @@ impl Certificate {
 
 /// Returns the algorithm identifier's content and the key's bit string from a certificate's `SubjectPublicKeyInfo`.
 pub(super) fn public_key(der: &[u8]) -> Result<(&[u8], &[u8]), Damaged> {
-    let mut tbs = Der::new(der).enter(tag::SEQUENCE)?.enter(tag::SEQUENCE)?;
-    tbs.take_if(tag::CONTEXT_0)?;
-    tbs.take(tag::INTEGER)?;
-    // Signature, issuer, validity, subject.
-    for _ in 0..4 {
-        tbs.take(tag::SEQUENCE)?;
-    }
-    let mut info = tbs.enter(tag::SEQUENCE)?;
+    let mut info = Der::new(decode(der)?.tbs_certificate.subject_pki.raw).enter(tag::SEQUENCE)?;
     Ok((info.take(tag::SEQUENCE)?, info.take(tag::BIT_STRING)?))
+}
+
+/// Decodes a DER certificate.
+pub(crate) fn decode(der: &[u8]) -> Result<X509Certificate<'_>, Damaged> {
+    x509_parser::parse_x509_certificate(der).map(|(_, certificate)| certificate).map_err(|_| Damaged)
 }
 
 /// Formats seconds since the Unix epoch as a UTC time.
@@ -105,95 +107,35 @@ fn name_matches(pattern: &str, host: &str) -> bool {
     }
 }
 
-/// Formats a distinguished name as Java does, with the most specific part first.
-fn name(mut rdns: Der<'_>) -> Result<String, Damaged> {
-    let mut parts = Vec::new();
-    while !rdns.is_empty() {
-        let mut set = rdns.enter(tag::SET)?;
-        while !set.is_empty() {
-            let mut pair = set.enter(tag::SEQUENCE)?;
-            let key = match pair.take(tag::OID)? {
-                [0x55, 0x04, 0x03] => "CN",
-                [0x55, 0x04, 0x06] => "C",
-                [0x55, 0x04, 0x07] => "L",
-                [0x55, 0x04, 0x08] => "ST",
-                [0x55, 0x04, 0x0a] => "O",
-                [0x55, 0x04, 0x0b] => "OU",
-                _ => continue,
-            };
-            let value = pair.next()?;
-            parts.push(format!("{key}={}", text(value.tag, value.body)));
-        }
-    }
+/// Formats the common attributes of a distinguished name, most specific first, as Java prints them.
+fn short_name(name: &X509Name<'_>) -> String {
+    let format = |attribute: &AttributeTypeAndValue<'_>| {
+        let key = match attribute.attr_type().to_id_string().as_str() {
+            "2.5.4.3" => "CN",
+            "2.5.4.6" => "C",
+            "2.5.4.7" => "L",
+            "2.5.4.8" => "ST",
+            "2.5.4.10" => "O",
+            "2.5.4.11" => "OU",
+            _ => return None,
+        };
+        Some(format!("{key}={}", text(attribute.attr_value())))
+    };
+    let mut parts: Vec<String> = name.iter_attributes().filter_map(format).collect();
     parts.reverse();
-    Ok(parts.join(", "))
+    parts.join(", ")
 }
 
-fn text(kind: u8, body: &[u8]) -> String {
-    if kind == tag::BMP_STRING {
-        let units: Vec<u16> = body.chunks_exact(2).map(|two| u16::from_be_bytes([two[0], two[1]])).collect();
+fn text(value: &Any<'_>) -> String {
+    if value.tag() == Tag::BmpString {
+        let units: Vec<u16> = value.data.chunks_exact(2).map(|two| u16::from_be_bytes([two[0], two[1]])).collect();
         return String::from_utf16_lossy(&units);
     }
-    String::from_utf8_lossy(body).into_owned()
+    String::from_utf8_lossy(value.data).into_owned()
 }
 
-/// Parses a `UTCTime` (`YYMMDDhhmmssZ`) or a `GeneralizedTime` (`YYYYMMDDhhmmssZ`).
-fn time(der: &mut Der<'_>) -> Result<i64, Damaged> {
-    let element = der.next()?;
-    let digits = std::str::from_utf8(element.body).ok().and_then(|text| text.strip_suffix('Z')).ok_or(Damaged)?;
-    let (year, rest) = match element.tag {
-        tag::UTC_TIME => (2, 1900),
-        tag::GENERALIZED_TIME => (4, 0),
-        _ => return Err(Damaged),
-    };
-    let number = |from: usize, to: usize| digits.get(from..to).and_then(|d| d.parse::<i16>().ok()).ok_or(Damaged);
-    let small = |at: usize| number(at, at + 2).and_then(|n| i8::try_from(n).map_err(|_| Damaged));
-    let mut full = number(0, year)? + rest;
-    // RFC 5280: two-digit years below 50 are in the 21st century.
-    if year == 2 && full < 1950 {
-        full += 100;
-    }
-    let date = jiff::civil::DateTime::new(
-        full,
-        small(year)?,
-        small(year + 2)?,
-        small(year + 4)?,
-        small(year + 6)?,
-        small(year + 8)?,
-        0,
-    );
-    let zoned = date.and_then(|date| date.to_zoned(jiff::tz::TimeZone::UTC)).map_err(|_| Damaged)?;
-    Ok(zoned.timestamp().as_second())
-}
-
-fn alternative_names(
-    extensions: &[u8],
-    dns_names: &mut Vec<String>,
-    ip_addresses: &mut Vec<IpAddr>,
-) -> Result<(), Damaged> {
-    let mut list = Der::new(extensions).enter(tag::SEQUENCE)?;
-    while !list.is_empty() {
-        let mut extension = list.enter(tag::SEQUENCE)?;
-        if extension.take(tag::OID)? != [0x55, 0x1d, 0x11] {
-            continue;
-        }
-        let mut value = extension.next()?;
-        // Skip the optional BOOLEAN that marks the extension as critical.
-        if value.tag == 0x01 {
-            value = extension.next()?;
-        }
-        let mut names = Der::new(value.body).enter(tag::SEQUENCE)?;
-        while !names.is_empty() {
-            let entry = names.next()?;
-            match (entry.tag, entry.body.len()) {
-                (0x82, _) => dns_names.push(String::from_utf8_lossy(entry.body).into_owned()),
-                (0x87, 4) => ip_addresses.extend(<[u8; 4]>::try_from(entry.body).map(IpAddr::from)),
-                (0x87, 16) => ip_addresses.extend(<[u8; 16]>::try_from(entry.body).map(IpAddr::from)),
-                _ => {}
-            }
-        }
-    }
-    Ok(())
+fn ip_address(bytes: &[u8]) -> Option<IpAddr> {
+    <[u8; 4]>::try_from(bytes).map(IpAddr::from).or_else(|_| <[u8; 16]>::try_from(bytes).map(IpAddr::from)).ok()
 }
 
 #[cfg(test)]

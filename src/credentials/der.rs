@@ -12,8 +12,7 @@ pub mod tag {
     pub const BIT_STRING: u8 = 0x03;
     pub const OCTETS: u8 = 0x04;
     pub const OID: u8 = 0x06;
-    pub const UTC_TIME: u8 = 0x17;
-    pub const GENERALIZED_TIME: u8 = 0x18;
+
     pub const BMP_STRING: u8 = 0x1e;
     pub const SEQUENCE: u8 = 0x30;
     pub const SET: u8 = 0x31;

@@ -1,6 +1,7 @@
 //! Distinguished names in the format of `X500Principal.getName` (RFC 2253), which Kafka uses as a certificate's
 //! principal name.
 
+use super::certificate::decode;
 use super::der::{Damaged, Der, Element, element, tag};
 
 /// The string types that Java prints as text. Any other value is printed in hex.
@@ -13,14 +14,7 @@ const ESCAPED: &str = ",=+<>#;\"\\";
 /// # Errors
 /// If the bytes are not a certificate.
 pub fn subject(certificate: &[u8]) -> Result<String, Damaged> {
-    let mut tbs = Der::new(certificate).enter(tag::SEQUENCE)?.enter(tag::SEQUENCE)?;
-    tbs.take_if(tag::CONTEXT_0)?;
-    tbs.take(tag::INTEGER)?;
-    // Signature, issuer, validity.
-    for _ in 0..3 {
-        tbs.take(tag::SEQUENCE)?;
-    }
-    print(tbs.enter(tag::SEQUENCE)?)
+    print(Der::new(decode(certificate)?.subject().as_raw()).enter(tag::SEQUENCE)?)
 }
 
 fn print(mut sets: Der<'_>) -> Result<String, Damaged> {

@@ -6,17 +6,19 @@ mod image;
 mod java_text;
 mod node;
 mod shell;
+mod transaction;
 
-pub(crate) use image::merge;
+pub(crate) use image::Image;
 pub use node::{Node, components};
 pub use shell::{Reply, Shell};
+pub(crate) use transaction::TransactionBuffer;
 
 use std::path::Path;
 
 use bytes::Bytes;
 
 use super::dump::{DECOMPRESSED_LIMIT, DumpError, Entries};
-use image::{Image, Provenance};
+use image::Provenance;
 use logbus_wire::batch::{BatchError, BatchHeader, RecordsIter, compute_crc};
 use logbus_wire::codec::DecodeError;
 use logbus_wire::records::metadata::MetadataRecord;

@@ -22,7 +22,7 @@ use tokio::time::Instant;
 
 use super::controller::{Answered, Controller};
 use super::origin::Origin;
-use super::peers::security::Toward;
+use super::peers::security::Outbound;
 use super::quorum::{Leadership, Quorum};
 use logbus_client::{ClientConfig, ClientError, Connection, Work};
 use logbus_model::{BrokerId, ErrorCode, Offset};
@@ -63,6 +63,8 @@ pub struct ControllerLink {
 struct Inner {
     local: Option<Controller>,
     quorum: Arc<dyn Quorum>,
+    /// The name of the controller listener.
+    listener: String,
     client: ClientConfig,
     connection: tokio::sync::Mutex<Option<Connection>>,
     /// Responses keep the order of requests, so heartbeats must not share a connection with requests that await a commit.
@@ -96,9 +98,10 @@ fn lost(address: &str, why: &ClientError) -> Refusal {
 impl ControllerLink {
     /// Creates a link. `local` is the controller of this process, if it has that role. `timeout` applies to each
     /// request.
-    pub fn new(
+    pub fn open(
         local: Option<Controller>,
         quorum: Arc<dyn Quorum>,
+        outbound: &Outbound,
         node_id: BrokerId,
         timeout: Duration,
     ) -> ControllerLink {
@@ -106,12 +109,22 @@ impl ControllerLink {
             client_id: format!("broker-{node_id}"),
             connect_timeout: timeout.min(Duration::from_secs(2)),
             request_timeout: timeout,
-            security: Toward::Controllers.security(),
+            security: outbound.security.clone(),
             ..ClientConfig::new(Vec::new())
         };
         let (connection, absence) = (tokio::sync::Mutex::new(None), Mutex::default());
         let heartbeat_connection = tokio::sync::Mutex::new(None);
-        ControllerLink { inner: Arc::new(Inner { local, quorum, client, connection, heartbeat_connection, absence }) }
+        ControllerLink {
+            inner: Arc::new(Inner {
+                local,
+                quorum,
+                listener: outbound.listener.clone(),
+                client,
+                connection,
+                heartbeat_connection,
+                absence,
+            }),
+        }
     }
 
     /// Returns the controller of this process, if it has that role.
@@ -131,7 +144,7 @@ impl ControllerLink {
 
     fn seat(&self) -> Seat {
         let now = *self.inner.quorum.leadership().borrow();
-        match (&self.inner.local, self.inner.quorum.leader_endpoint(&Toward::Controllers.end())) {
+        match (&self.inner.local, self.inner.quorum.leader_endpoint(&self.inner.listener)) {
             (Some(local), _) if now.active => Seat::Here(local.clone()),
             // This node is the quorum leader but is not active yet.
             (Some(local), Some((id, _))) if local.node_id() == id => Seat::Nowhere,

@@ -14,7 +14,7 @@ use arc_swap::ArcSwap;
 use parking_lot::Mutex;
 
 use self::pool::Pool;
-use self::security::Toward;
+
 use super::metadata::MetadataCache;
 use logbus_client::{ClientConfig, ClientError, Connection, Security};
 use logbus_config::BrokerConfig;
@@ -38,13 +38,13 @@ pub struct Peers {
 
 impl Peers {
     /// Creates an instance without any connections.
-    pub fn new(config: &BrokerConfig, metadata: Arc<MetadataCache>) -> Peers {
+    pub fn with_security(config: &BrokerConfig, security: Security, metadata: Arc<MetadataCache>) -> Peers {
         let timeout = Duration::from_millis(u64::try_from(config.request_timeout_ms()).unwrap_or(0));
         let client = ClientConfig {
             client_id: format!("broker-{}", config.node_id()),
             connect_timeout: timeout.min(Duration::from_secs(2)),
             request_timeout: timeout,
-            security: Toward::Brokers.security(),
+            security,
             ..ClientConfig::new(Vec::new())
         };
         let listener = config.inter_broker_listener_name();

@@ -33,9 +33,11 @@ use std::pin::Pin;
 use bytes::Bytes;
 use tokio::sync::watch;
 
-pub use adaptive::{AdaptiveQuorum, take_part};
-pub use observer::{ObserverQuorum, observe};
-pub use raft::{RaftQuorum, start};
+#[allow(deprecated)]
+pub use crate::compat::outbound::{observe, start, take_part};
+pub use adaptive::{AdaptiveQuorum, start_controller};
+pub use observer::{ObserverQuorum, start_observer};
+pub use raft::{RaftQuorum, start_voter};
 pub use rpc::PEER_API_KEY;
 pub use types::Voter;
 pub use voters::{VoterChange, VoterRefusal};

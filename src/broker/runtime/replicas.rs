@@ -20,12 +20,12 @@ use tracing::{error, warn};
 
 pub use self::moving::log_start_line;
 use super::flusher::{Flusher, SYNCS_AT_ONCE};
+use super::isr_proposals::IsrProposals;
 use super::log_dirs::{LogDir, LogDirs};
 use super::moves::Futures;
 use super::page_cache::PageCacheBound;
 use super::partition::{Background, Home, LogPresence, Partition, PartitionConfig, Unopened};
 use super::pending_maintenance::PendingMaintenance;
-use super::replication::IsrProposals;
 use logbus_log::LogError;
 use logbus_log::files::TopicIds;
 use logbus_model::{BrokerId, ErrorCode, Offset, PartitionId, TimestampMs, TopicName, TopicPartition, Uuid};

@@ -37,6 +37,7 @@ pub use self::isr::{AlterPartitions, AlterReply, IsrContext, IsrProposals};
 use super::metadata::MetadataCache;
 use super::partition::Partition;
 use super::replicas::Replicas;
+use logbus_client::Security;
 use logbus_config::BrokerConfig;
 use logbus_model::{BrokerId, LeaderEpoch, TimestampMs, java_string_hash};
 use logbus_state::metadata::{ConfigResource, MetadataImage};
@@ -108,6 +109,7 @@ struct Following {
 #[derive(Debug)]
 pub struct Replication {
     settings: Arc<ReplicationSettings>,
+    security: Security,
     replicas: Arc<Replicas>,
     metadata: Arc<MetadataCache>,
     desk: Mutex<Desk>,
@@ -125,14 +127,15 @@ pub struct Throttles {
 
 impl Replication {
     /// Creates a manager that follows no partitions yet.
-    pub fn new(
+    pub fn with_security(
         settings: ReplicationSettings,
+        security: Security,
         replicas: Arc<Replicas>,
         metadata: Arc<MetadataCache>,
     ) -> Arc<Replication> {
         let throttles = Arc::default();
         let desk = Mutex::new(Desk { fetchers_each: settings.fetchers, ..Desk::default() });
-        Arc::new(Replication { settings: Arc::new(settings), replicas, metadata, desk, throttles })
+        Arc::new(Replication { settings: Arc::new(settings), security, replicas, metadata, desk, throttles })
     }
 
     /// Changes the number of fetchers per leader and redistributes the partitions.
@@ -246,9 +249,7 @@ impl Replication {
         } else if epoch.is_some() {
             let (commands, queue) = mpsc::unbounded_channel();
             let _ = commands.send(command);
-            let (replicas, metadata) = (Arc::clone(&self.replicas), Arc::clone(&self.metadata));
-            let (settings, throttles) = (Arc::clone(&self.settings), Arc::clone(&self.throttles));
-            let fetcher = Fetcher::new(leader, number, settings, replicas, metadata, throttles, queue);
+            let fetcher = Fetcher::new(self, leader, number, queue);
             let task = tokio::spawn(fetcher.run());
             desk.fetchers.insert((leader, number), (commands, task));
         }

@@ -13,7 +13,7 @@ use super::StartError;
 use crate::runtime::broker::Broker;
 use crate::runtime::peers::ListenersTls;
 use crate::runtime::peers::listeners::{renewed, settings_of};
-use crate::runtime::peers::security::Toward;
+use crate::runtime::peers::security::{Outbound, Toward};
 use logbus_client as client;
 use logbus_config::{BrokerConfig, Listener, Role, SecurityProtocol};
 use logbus_credentials::ListenerTls;
@@ -30,7 +30,7 @@ type Stamp = Option<(SystemTime, u64, u64)>;
 /// include passwords.
 pub(super) struct Certificates {
     listeners: Vec<Kept>,
-    ways: Vec<(Toward, client::Properties, [Stamp; 2])>,
+    ways: Vec<(Toward, Outbound, client::Properties, [Stamp; 2])>,
 }
 
 /// A listener's TLS state, and the settings and files that it was built from.
@@ -100,8 +100,8 @@ impl Certificates {
             let properties = toward.properties(config);
             let stamps = stamps(|name| properties.get(name));
             let own = certificates.of(&toward.listener(config)).map(|tls| tls.load_full());
-            toward.secure(config, own.as_deref()).map_err(StartError::Security)?;
-            ways.push((toward, properties, stamps));
+            let outbound = Outbound::new(toward, config, own.as_deref()).map_err(StartError::Security)?;
+            ways.push((toward, outbound, properties, stamps));
         }
         Ok(Certificates { ways, ..certificates })
     }
@@ -109,6 +109,15 @@ impl Certificates {
     /// Returns the TLS state of a listener, or `None` if it does not use TLS.
     pub(super) fn of(&self, listener: &str) -> Option<Arc<ArcSwap<ListenerTls>>> {
         self.listeners.iter().find(|kept| kept.listener.name == listener).map(|kept| Arc::clone(&kept.tls))
+    }
+
+    /// Returns the settings for connections to `kind`. A node that is only a controller never connects to brokers.
+    pub(super) fn outbound(&self, kind: Toward) -> Outbound {
+        self.ways
+            .iter()
+            .find(|(other, ..)| *other == kind)
+            .map(|(_, outbound, ..)| outbound.clone())
+            .unwrap_or_default()
     }
 
     /// Returns the TLS state of all listeners.
@@ -119,7 +128,7 @@ impl Certificates {
     /// Reloads whatever has changed. Reads files.
     pub(super) fn look(&mut self, config: &BrokerConfig, is_open: bool) {
         self.listeners.iter_mut().for_each(|kept| kept.look(config, is_open));
-        for (toward, before, known) in &mut self.ways {
+        for (toward, outbound, before, known) in &mut self.ways {
             let properties = toward.properties(config);
             let stamps = stamps(|name| properties.get(name));
             if properties == *before && stamps == *known {
@@ -128,7 +137,7 @@ impl Certificates {
             // Stores that were rejected for the listener are not used for outgoing connections either.
             let listener = toward.listener(config);
             let is_behind = self.listeners.iter().any(|kept| kept.is_behind && kept.listener.name == listener);
-            if !is_behind && let Err(error) = toward.renew(&properties) {
+            if !is_behind && let Err(error) = outbound.reload(&properties) {
                 let error = config.redact("ssl.", error);
                 warn!(%error, "failed to reload the TLS config for connections to other {toward}; keeping the previous one");
             }

@@ -1,6 +1,8 @@
 //! The test cluster and its fault injection.
 
 use super::*;
+use crate::runtime::peers::security::Outbound;
+use logbus_client::Security;
 
 /// One broker.
 struct Node {
@@ -61,7 +63,7 @@ async fn unused_controller(dir: &std::path::Path) -> ControllerLink {
         fetch_timeout_ms: 2_000,
     };
     let metadata = MetadataCache::new(CLUSTER, MetadataImage::default());
-    let (raft, _) = quorum::start(&settings, |_| {}).await.unwrap();
+    let (raft, _) = quorum::start_voter(&settings, &Outbound::default(), |_| {}).await.unwrap();
     let settings = ControllerSettings {
         cluster_id: CLUSTER.to_owned(),
         metadata_dir: dir.to_owned(),
@@ -72,7 +74,7 @@ async fn unused_controller(dir: &std::path::Path) -> ControllerLink {
     let quorum: Arc<dyn Quorum> = raft;
     let rules = TableRules::new(BrokerConfig::standalone());
     let (controller, _) = Controller::start(settings, rules, Arc::clone(&quorum), metadata);
-    ControllerLink::new(Some(controller), quorum, BrokerId(1), Duration::from_secs(4))
+    ControllerLink::open(Some(controller), quorum, &Outbound::default(), BrokerId(1), Duration::from_secs(4))
 }
 
 async fn start_node(id: i32, controller: ControllerLink, max_lag_ms: u64) -> (Node, u16) {
@@ -100,14 +102,18 @@ async fn start_node(id: i32, controller: ControllerLink, max_lag_ms: u64) -> (No
     let dirs = LogDirs::open(&config.log_dirs(), dir.path(), me, CLUSTER).unwrap();
     let replicas = Replicas::new(me, dirs, None);
     let metadata = MetadataCache::new(CLUSTER, MetadataImage::default());
-    let replication =
-        Replication::new(ReplicationSettings::from_config(&config), Arc::clone(&replicas), Arc::clone(&metadata));
+    let replication = Replication::with_security(
+        ReplicationSettings::from_config(&config),
+        Security::default(),
+        Arc::clone(&replicas),
+        Arc::clone(&metadata),
+    );
     let groups = GroupCoordinator::new(
         Arc::new(PartitionLog::new(Arc::clone(&replicas), OFFSETS_TOPIC, 1 << 20)),
         CoordinatorSettings::default(),
     );
     let mover = Mover { me, replicas: Arc::clone(&replicas), metadata: Arc::clone(&metadata), news: Arc::default() };
-    let peers = Peers::new(&config, Arc::clone(&metadata));
+    let peers = Peers::with_security(&config, Security::default(), Arc::clone(&metadata));
     let transactions_log = PartitionLog::new(Arc::clone(&replicas), TRANSACTIONS_TOPIC, 1 << 20);
     let broker = Arc::new(Broker {
         id: me,

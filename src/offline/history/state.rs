@@ -6,9 +6,11 @@ use serde::Serialize;
 
 use super::why::{Cause, why};
 use super::{Change, Subject};
-use crate::metadata_tree::{MetadataBatch, merge};
-use logbus_model::Uuid;
-use logbus_wire::records::metadata::{ConfigRecord, MetadataRecord, PartitionChangeRecord, PartitionRecord};
+use crate::metadata_tree::{Image, MetadataBatch, TransactionBuffer};
+
+use logbus_wire::records::metadata::{
+    ConfigRecord, MetadataRecord, PartitionChangeRecord, PartitionRecord, RegisterBrokerRecord,
+};
 
 /// The state of a partition at one point in time.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
@@ -49,14 +51,17 @@ pub struct Broker {
     pub in_controlled_shutdown: bool,
 }
 
-#[derive(Debug, Default)]
-struct Topic {
-    name: String,
-    partitions: BTreeMap<i32, PartitionRecord>,
+impl From<&RegisterBrokerRecord> for Broker {
+    fn from(broker: &RegisterBrokerRecord) -> Broker {
+        Broker { fenced: broker.fenced, in_controlled_shutdown: broker.in_controlled_shutdown }
+    }
 }
 
-/// An offset, a timestamp and a record.
-type Placed = (i64, i64, MetadataRecord);
+/// The resource type of topics in a `ConfigRecord`.
+const TOPIC_RESOURCE: i8 = 2;
+
+/// A record with its offset and timestamp.
+type Placed = ((i64, i64), MetadataRecord);
 
 /// The history of a metadata log.
 #[derive(Debug, Default)]
@@ -69,11 +74,9 @@ pub struct History {
     pub ends_ms: Option<i64>,
     /// Whether it starts with a snapshot, so that earlier changes are unknown.
     pub begins_with_snapshot: bool,
-    topics: BTreeMap<Uuid, Topic>,
-    configs: BTreeMap<String, BTreeMap<String, String>>,
-    brokers: BTreeMap<i32, Broker>,
-    /// The records of an open transaction (KIP-868), which form one event across several batches.
-    held_back: Option<Vec<Placed>>,
+    image: Image,
+    /// A transaction forms one event across several batches.
+    transaction: TransactionBuffer<(i64, i64)>,
     epoch: i32,
 }
 
@@ -83,7 +86,7 @@ impl History {
         self.begins_with_snapshot = true;
         let time = batch.records.first().map_or(batch.header.max_timestamp.get(), |(_, time, _)| *time);
         self.saw(time);
-        let records = batch.records.iter().map(|(_, _, record)| (end - 1, time, record.clone())).collect();
+        let records = batch.records.iter().map(|(_, _, record)| ((end - 1, time), record.clone())).collect();
         let known = self.changes.len();
         self.apply_all(records);
         for change in &mut self.changes[known..] {
@@ -97,21 +100,13 @@ impl History {
         let mut event = Vec::new();
         for (offset, time, record) in &batch.records {
             self.saw(*time);
-            match record {
-                MetadataRecord::BeginTransactionRecord(_) => self.held_back = Some(Vec::new()),
-                MetadataRecord::EndTransactionRecord(_) => event.extend(self.held_back.take().into_iter().flatten()),
-                MetadataRecord::AbortTransactionRecord(_) => self.held_back = None,
-                record => match &mut self.held_back {
-                    Some(held_back) => held_back.push((*offset, *time, record.clone())),
-                    None => event.push((*offset, *time, record.clone())),
-                },
-            }
+            event.extend(self.transaction.push((*offset, *time), record.clone()));
         }
         self.apply_all(event);
     }
 
     pub(super) fn finish(&mut self) {
-        self.held_back = None;
+        self.transaction = TransactionBuffer::default();
     }
 
     fn saw(&mut self, time: i64) {
@@ -123,9 +118,9 @@ impl History {
 
     /// Applies the records of one event. Its broker records are the causes of its partition changes.
     fn apply_all(&mut self, event: Vec<Placed>) {
-        let causes: Vec<Cause> = event.iter().filter_map(|(_, _, record)| Cause::of(record)).collect();
-        for (offset, time, record) in event {
-            self.apply((offset, time), record, &causes);
+        let causes: Vec<Cause> = event.iter().filter_map(|(_, record)| Cause::of(record)).collect();
+        for (at, record) in event {
+            self.apply(at, record, &causes);
         }
     }
 
@@ -140,30 +135,44 @@ impl History {
     }
 
     fn broker(&mut self, at: (i64, i64), broker: i32, what: &str, why: &str) {
-        let state = self.brokers.get(&broker).copied();
+        let state = self.image.brokers().get(&broker).map(Broker::from);
         self.put(at, Subject::Broker { broker }, what.to_owned(), why.to_owned()).broker_state = state;
     }
 
+    /// Applies a record to the image, and describes its effect.
     fn apply(&mut self, at: (i64, i64), record: MetadataRecord, causes: &[Cause]) {
+        // These three are described by comparison with the state before them.
+        match record {
+            MetadataRecord::PartitionChangeRecord(r) => self.change(at, r, causes),
+            MetadataRecord::ConfigRecord(r) => self.configure(at, r),
+            MetadataRecord::RemoveTopicRecord(r) => {
+                if let Some(topic) = self.image.topic_name(r.topic_id).map(str::to_owned) {
+                    self.put(at, Subject::Topic { topic }, "deleted".to_owned(), String::new());
+                }
+                self.image.apply(MetadataRecord::RemoveTopicRecord(r));
+            }
+            record => {
+                self.image.apply(record.clone());
+                self.describe(at, record);
+            }
+        }
+    }
+
+    fn describe(&mut self, at: (i64, i64), record: MetadataRecord) {
         match record {
             MetadataRecord::RegisterBrokerRecord(r) => {
-                let (fenced, in_controlled_shutdown) = (r.fenced, r.in_controlled_shutdown);
-                self.brokers.insert(r.broker_id, Broker { fenced, in_controlled_shutdown });
                 let listeners: Vec<String> =
                     r.end_points.iter().map(|e| logbus_model::address(&e.host, e.port)).collect();
-                let why = if fenced { "fenced until it has caught up" } else { "" };
+                let why = if r.fenced { "fenced until it has caught up" } else { "" };
                 self.broker(at, r.broker_id, &format!("registered at {}", listeners.join(", ")), why);
             }
-            MetadataRecord::UnregisterBrokerRecord(r) => {
-                self.brokers.remove(&r.broker_id);
-                self.broker(at, r.broker_id, "unregistered", "");
-            }
+            MetadataRecord::UnregisterBrokerRecord(r) => self.broker(at, r.broker_id, "unregistered", ""),
             MetadataRecord::FenceBrokerRecord(r) => self.fence(at, r.id, true),
             MetadataRecord::UnfenceBrokerRecord(r) => self.fence(at, r.id, false),
             MetadataRecord::BrokerRegistrationChangeRecord(r) => {
                 if r.in_controlled_shutdown != 0 {
                     let stops = r.in_controlled_shutdown > 0;
-                    self.brokers.entry(r.broker_id).or_default().in_controlled_shutdown = stops;
+
                     let what = if stops { "in controlled shutdown" } else { "no longer in controlled shutdown" };
                     self.broker(at, r.broker_id, what, if stops { "the broker requested a shutdown" } else { "" });
                 }
@@ -172,35 +181,21 @@ impl History {
                 }
             }
             MetadataRecord::TopicRecord(r) => {
-                let topic = r.name.clone();
-                self.topics.entry(r.topic_id).or_default().name = r.name;
-                let what = format!("created, id {}", r.topic_id);
-                self.put(at, Subject::Topic { topic }, what, String::new());
-            }
-            MetadataRecord::RemoveTopicRecord(r) => {
-                if let Some(topic) = self.topics.remove(&r.topic_id).map(|topic| topic.name) {
-                    self.configs.remove(&topic);
-                    self.put(at, Subject::Topic { topic }, "deleted".to_owned(), String::new());
-                }
+                self.put(at, Subject::Topic { topic: r.name }, format!("created, id {}", r.topic_id), String::new());
             }
             MetadataRecord::PartitionRecord(r) => {
                 let state = Partition::of(&r);
-                let topic = self.topics.entry(r.topic_id).or_default();
-                let subject = Subject::Partition { topic: topic.name.clone(), partition: r.partition_id };
-                topic.partitions.insert(r.partition_id, r);
+                let topic = self.image.topic_name(r.topic_id).unwrap_or_default().to_owned();
+                let subject = Subject::Partition { topic, partition: r.partition_id };
                 let what = format!("created: leader {}", leader(state.leader));
                 self.put(at, subject, what, String::new()).partition_state = Some(state);
             }
-            MetadataRecord::PartitionChangeRecord(r) => self.change(at, r, causes),
-            MetadataRecord::ConfigRecord(r) => self.configure(at, r),
             _ => {}
         }
     }
 
     fn fence(&mut self, at: (i64, i64), id: i32, fenced: bool) {
-        let broker = self.brokers.entry(id).or_default();
-        let stops = broker.in_controlled_shutdown;
-        broker.fenced = fenced;
+        let stops = self.image.brokers().get(&id).is_some_and(|broker| broker.in_controlled_shutdown);
         match (fenced, stops) {
             (true, true) => self.broker(at, id, "fenced", "controlled shutdown completed"),
             (true, false) => self.broker(at, id, "fenced", "the controller received no heartbeat in time"),
@@ -209,14 +204,12 @@ impl History {
     }
 
     fn change(&mut self, at: (i64, i64), r: PartitionChangeRecord, causes: &[Cause]) {
-        let Some(topic) = self.topics.get_mut(&r.topic_id) else { return };
-        let name = topic.name.clone();
-        let partition = r.partition_id;
-        let Some(record) = topic.partitions.get_mut(&partition) else { return };
-        let before = Partition::of(record);
-        let is_unclean = r.leader_recovery_state == 1;
-        merge(record, r);
-        let after = Partition::of(record);
+        let (topic_id, partition, is_unclean) = (r.topic_id, r.partition_id, r.leader_recovery_state == 1);
+        let state = |image: &Image| image.partition(topic_id, partition).map(Partition::of);
+        let before = state(&self.image);
+        self.image.apply(MetadataRecord::PartitionChangeRecord(r));
+        let (Some(before), Some(after)) = (before, state(&self.image)) else { return };
+        let name = self.image.topic_name(topic_id).unwrap_or_default().to_owned();
         let mut what = Vec::new();
         if before.leader != after.leader {
             what.push(format!("leader {} → {}", leader(before.leader), leader(after.leader)));
@@ -236,21 +229,19 @@ impl History {
         if what.is_empty() {
             what.push("log directories or eligible leader replicas changed".to_owned());
         }
-        let why = why(&before, &after, is_unclean, causes, &self.brokers);
+        let brokers: BTreeMap<i32, Broker> = self.image.brokers().iter().map(|(id, b)| (*id, b.into())).collect();
+        let why = why(&before, &after, is_unclean, causes, &brokers);
         let change = self.put(at, Subject::Partition { topic: name, partition }, what.join("; "), why);
         change.partition_state = Some(after);
     }
 
     fn configure(&mut self, at: (i64, i64), r: ConfigRecord) {
-        let (ty, name) = (r.resource_type, r.resource_name);
-        if ty != 2 {
+        if r.resource_type != TOPIC_RESOURCE {
             return;
         }
-        let configs = self.configs.entry(name.clone()).or_default();
-        let before = match &r.value {
-            Some(value) => configs.insert(r.name.clone(), value.clone()),
-            None => configs.remove(&r.name),
-        };
+        let name = r.resource_name.clone();
+        let before = self.image.topic_config(&name, &r.name).map(str::to_owned);
+        self.image.apply(MetadataRecord::ConfigRecord(r.clone()));
         let mut what = match &r.value {
             Some(value) => format!("{}={value}", r.name),
             None => format!("{} reset to its default", r.name),

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use super::java_text;
 use super::node::Node;
+use super::transaction::TransactionBuffer;
 use logbus_model::Uuid;
 use logbus_model::feature_levels::{METADATA_VERSION, level_text};
 use logbus_wire::records::metadata::{
@@ -13,7 +14,7 @@ use logbus_wire::records::metadata::{
 };
 
 /// `DirectoryId.MIGRATING`: the directory of replicas that predate directory IDs.
-const MIGRATING: Uuid = Uuid(2);
+const MIGRATING: Uuid = Uuid::ZERO;
 /// The value of `PartitionChangeRecord.leader` that leaves the leader unchanged.
 const NO_LEADER_CHANGE: i32 = -2;
 
@@ -33,8 +34,8 @@ struct Topic {
 
 /// A metadata image, built by replaying records.
 #[derive(Debug, Default)]
-pub(super) struct Image {
-    pub provenance: Option<Provenance>,
+pub(crate) struct Image {
+    pub(super) provenance: Option<Provenance>,
     features: BTreeMap<String, i16>,
     brokers: BTreeMap<i32, RegisterBrokerRecord>,
     controllers: BTreeMap<i32, RegisterControllerRecord>,
@@ -45,28 +46,36 @@ pub(super) struct Image {
     acls: BTreeMap<Uuid, AccessControlEntryRecord>,
     scram: BTreeMap<(i8, String), UserScramCredentialRecord>,
     tokens: BTreeMap<String, DelegationTokenRecord>,
-    /// The records of an open transaction (KIP-868).
-    held_back: Option<Vec<MetadataRecord>>,
+    transaction: TransactionBuffer<()>,
 }
 
 impl Image {
     /// Replays a record. A reference to an unknown resource is ignored, because a segment may start in the middle of
     /// the log.
     pub fn replay(&mut self, record: MetadataRecord) {
-        match record {
-            MetadataRecord::BeginTransactionRecord(_) => self.held_back = Some(Vec::new()),
-            MetadataRecord::EndTransactionRecord(_) => {
-                self.held_back.take().into_iter().flatten().for_each(|record| self.apply(record));
-            }
-            MetadataRecord::AbortTransactionRecord(_) => self.held_back = None,
-            record => match &mut self.held_back {
-                Some(held_back) => held_back.push(record),
-                None => self.apply(record),
-            },
+        for ((), record) in self.transaction.push((), record) {
+            self.apply(record);
         }
     }
 
-    fn apply(&mut self, record: MetadataRecord) {
+    pub fn brokers(&self) -> &BTreeMap<i32, RegisterBrokerRecord> {
+        &self.brokers
+    }
+
+    pub fn topic_name(&self, id: Uuid) -> Option<&str> {
+        self.topics.get(&id).map(|topic| topic.name.as_str())
+    }
+
+    pub fn partition(&self, topic: Uuid, partition: i32) -> Option<&PartitionRecord> {
+        self.topics.get(&topic)?.partitions.get(&partition)
+    }
+
+    pub fn topic_config(&self, topic: &str, name: &str) -> Option<&str> {
+        self.configs.get(&format!("TOPIC:{topic}"))?.get(name).map(String::as_str)
+    }
+
+    /// Applies a record that is not held back by a transaction.
+    pub fn apply(&mut self, record: MetadataRecord) {
         match record {
             MetadataRecord::RegisterBrokerRecord(r) => drop(self.brokers.insert(r.broker_id, r)),
             MetadataRecord::UnregisterBrokerRecord(r) => drop(self.brokers.remove(&r.broker_id)),
@@ -253,10 +262,10 @@ impl Image {
 }
 
 /// Merges a change into a partition (`PartitionRegistration.merge`).
-pub(crate) fn merge(p: &mut PartitionRecord, r: PartitionChangeRecord) {
+fn merge(p: &mut PartitionRecord, r: PartitionChangeRecord) {
     if let Some(replicas) = r.replicas {
         let before: BTreeMap<i32, Uuid> = p.replicas.iter().copied().zip(p.directories.iter().copied()).collect();
-        p.directories = replicas.iter().map(|id| before.get(id).copied().unwrap_or(Uuid::ZERO)).collect();
+        p.directories = replicas.iter().map(|id| before.get(id).copied().unwrap_or(MIGRATING)).collect();
         p.replicas = replicas;
     }
     if let Some(directories) = r.directories {
@@ -338,7 +347,7 @@ mod tests {
         image.replay(change.into());
         let shown = text(&image, "topics/byName/t/0").unwrap();
         assert!(
-            shown.contains("replicas=[1, 2], directories=[AAAAAAAAAAAAAAAAAAAAAg, AAAAAAAAAAAAAAAAAAAAAg], isr=[2]"),
+            shown.contains("replicas=[1, 2], directories=[AAAAAAAAAAAAAAAAAAAAAA, AAAAAAAAAAAAAAAAAAAAAA], isr=[2]"),
             "{shown}"
         );
         assert!(

@@ -10,6 +10,7 @@ use super::super::origin::{Origin, Requester};
 use super::super::producer_ids::ProducerIdStock;
 use super::super::quorum::{self, QuorumSettings};
 use super::*;
+use crate::runtime::peers::security::Outbound;
 use logbus_config::BrokerConfig;
 use logbus_log::storage::{FormatRequest, format_storage};
 use logbus_state::controller::{ConfigEdit, ConfigOp};
@@ -69,7 +70,8 @@ async fn start_controller(dir: &Path, session_timeout_ms: i64) -> (Controller, A
     };
     let metadata = MetadataCache::new(CLUSTER, MetadataImage::default());
     let publisher = Arc::clone(&metadata);
-    let (raft, _) = quorum::start(&settings, move |update| publisher.publish(update)).await.unwrap();
+    let (raft, _) =
+        quorum::start_voter(&settings, &Outbound::default(), move |update| publisher.publish(update)).await.unwrap();
     let settings = ControllerSettings {
         cluster_id: CLUSTER.to_owned(),
         metadata_dir: dir.to_owned(),
@@ -112,9 +114,10 @@ impl Node {
             ..BrokerRegistrationRequest::default()
         };
         let settings = LifecycleSettings { heartbeat_interval: Duration::from_secs(2), registration };
-        let link = ControllerLink::new(
+        let link = ControllerLink::open(
             Some(controller.clone()),
             Arc::clone(controller.quorum()),
+            &Outbound::default(),
             BrokerId(1),
             Duration::from_secs(4),
         );

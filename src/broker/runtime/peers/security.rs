@@ -1,10 +1,8 @@
 //! Security of this node's outgoing connections to other nodes. It must match the remote listener, and is taken from
-//! this node's config of the same listener. A process runs one node, so the settings are built once and stored
-//! globally.
+//! this node's config of the same listener.
 
 use std::fmt;
 
-use parking_lot::RwLock;
 use tracing::warn;
 
 use logbus_client::security::Tls;
@@ -21,38 +19,19 @@ pub enum Toward {
     Controllers,
 }
 
-/// The remote listener and the security settings of outgoing connections.
-#[derive(Clone, Debug)]
-struct Way {
-    listener: String,
-    security: Security,
+/// The remote listener and the security settings of outgoing connections. The default is plaintext.
+#[derive(Clone, Debug, Default)]
+pub struct Outbound {
+    /// The name of the listener to connect to.
+    pub listener: String,
+    /// The TLS and SASL settings. Clones pick up reloaded certificates.
+    pub security: Security,
 }
-
-static TO_BROKERS: RwLock<Option<Way>> = RwLock::new(None);
-static TO_CONTROLLERS: RwLock<Option<Way>> = RwLock::new(None);
 
 impl Toward {
     /// Returns the kinds of node that a node with these roles connects to.
     pub fn all(config: &BrokerConfig) -> impl Iterator<Item = Toward> {
         config.has_role(Role::Broker).then_some(Toward::Brokers).into_iter().chain([Toward::Controllers])
-    }
-
-    const fn place(self) -> &'static RwLock<Option<Way>> {
-        match self {
-            Toward::Brokers => &TO_BROKERS,
-            Toward::Controllers => &TO_CONTROLLERS,
-        }
-    }
-
-    /// Returns the security settings for connections, which are plaintext until [`PeerKind::secure`] is called. Clones
-    /// pick up reloaded certificates.
-    pub fn security(self) -> Security {
-        self.place().read().as_ref().map(|way| way.security.clone()).unwrap_or_default()
-    }
-
-    /// Returns the name of the remote listener that connections go to.
-    pub fn end(self) -> String {
-        self.place().read().as_ref().map(|way| way.listener.clone()).unwrap_or_default()
     }
 
     /// Returns the name of the remote listener according to `config`.
@@ -94,16 +73,18 @@ impl Toward {
         properties.set("sasl.mechanism", mechanism);
         properties
     }
+}
 
-    /// Sets up outgoing connections from the config. `own` is the TLS state of this node's listener of the same name,
+impl Outbound {
+    /// Builds the settings for connections to `kind`. `own` is the TLS state of this node's listener of the same name,
     /// used as a check: a node that does not trust its own certificate would not trust those of other nodes either.
     ///
     /// # Errors
     /// Returns a message that names the listener and the problem.
-    pub fn secure(self, config: &BrokerConfig, own: Option<&ListenerTls>) -> Result<(), String> {
-        let listener = self.listener(config);
-        let properties = self.properties(config);
-        let wrong = |why: &dyn fmt::Display| format!("listener {listener}, used for connections to {self}: {why}");
+    pub fn new(kind: Toward, config: &BrokerConfig, own: Option<&ListenerTls>) -> Result<Outbound, String> {
+        let listener = kind.listener(config);
+        let properties = kind.properties(config);
+        let wrong = |why: &dyn fmt::Display| format!("listener {listener}, used for connections to {kind}: {why}");
         let security = Security::from_properties(&properties).or_else(|error| {
             let Some(protocol) = without_login(&properties) else { return Err(wrong(&error)) };
             // This is not fatal. A standalone node needs no credentials, and a node that others reject logs that
@@ -113,22 +94,21 @@ impl Toward {
             let security = Security::from_properties(&properties).map_err(|error| wrong(&error))?;
             let mechanism = properties.get("sasl.mechanism").unwrap_or_default().to_ascii_lowercase();
             let setting = format!("listener.name.{}.{mechanism}.sasl.jaas.config", listener.to_ascii_lowercase());
-            warn!(%listener, %setting, "this node cannot authenticate to other {self}: {error}");
+            warn!(%listener, %setting, "this node cannot authenticate to other {kind}: {error}");
             Ok(security)
         })?;
         if let (Some(_), Some(own)) = (&security.tls, own) {
             rehearse(&properties, own).map_err(|error| wrong(&error))?;
         }
-        *self.place().write() = Some(Way { listener, security });
-        Ok(())
+        Ok(Outbound { listener, security })
     }
 
     /// Reloads the keystore and truststore for new connections.
     ///
     /// # Errors
-    /// See [`PeerKind::secure`]. The previous stores stay in effect.
-    pub fn renew(self, properties: &Properties) -> Result<(), String> {
-        match self.security().tls {
+    /// See [`Outbound::new`]. The previous stores stay in effect.
+    pub fn reload(&self, properties: &Properties) -> Result<(), String> {
+        match &self.security.tls {
             Some(tls) => tls.renew(properties).map_err(|error| error.to_string()),
             None => Ok(()),
         }
@@ -211,6 +191,5 @@ mod tests {
         let lines = "listeners=SSL://127.0.0.1:1\nsecurity.inter.broker.protocol=SSL\n";
         assert_eq!(client(Toward::Brokers, lines).get("security.protocol"), Some("SSL"));
         assert_eq!(client(Toward::Controllers, lines).get("security.protocol"), Some("PLAINTEXT"));
-        assert_eq!(Toward::Brokers.security().protocol(), "PLAINTEXT", "security is not set up yet");
     }
 }

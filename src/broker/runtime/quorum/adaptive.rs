@@ -16,8 +16,9 @@ use super::raft::{Entry, enter};
 use super::types::has_vote;
 use super::{
     Committed, FollowerFetch, Leadership, ProposeError, Quorum, QuorumError, QuorumSettings, QuorumStatus, Stretch,
-    Voter, VoterChange, VoterRefusal, observe,
+    Voter, VoterChange, VoterRefusal, start_observer,
 };
+use crate::runtime::peers::security::Outbound;
 use logbus_log::LogError;
 use logbus_model::{BrokerId, LeaderEpoch, Offset};
 use logbus_state::metadata::{MetadataImage, MetadataUpdate};
@@ -46,6 +47,7 @@ impl std::fmt::Debug for AdaptiveQuorum {
 /// The inputs needed to start either role.
 struct Parts {
     settings: QuorumSettings,
+    outbound: Outbound,
     bootstrap: Vec<String>,
     publish: Publisher,
 }
@@ -54,11 +56,14 @@ impl Parts {
     /// Starts as a voter if the log lists this node or a leader treats it as a voter, and as an observer otherwise.
     async fn begin(&self, entry: Entry) -> Result<(Part, MetadataImage), QuorumError> {
         let publish = Arc::clone(&self.publish);
-        match enter(&self.settings, move |update| publish(update), entry).await {
+        match enter(&self.settings, &self.outbound, move |update| publish(update), entry).await {
             Ok((raft, image)) => Ok((raft, image)),
             Err(QuorumError::NotAVoter { .. } | QuorumError::NoVoters(_)) => {
                 let publish = Arc::clone(&self.publish);
-                let (observer, image) = observe(&self.settings, self.bootstrap.clone(), move |update| publish(update))?;
+                let (observer, image) =
+                    start_observer(&self.settings, &self.outbound, self.bootstrap.clone(), move |update| {
+                        publish(update)
+                    })?;
                 tracing::info!("this controller is not a voter; following the metadata log as an observer");
                 Ok((observer, image))
             }
@@ -72,12 +77,13 @@ impl Parts {
 ///
 /// # Errors
 /// [`QuorumError`] if the directory is unusable, or no voter or bootstrap server is known.
-pub async fn take_part(
+pub async fn start_controller(
     settings: &QuorumSettings,
+    outbound: &Outbound,
     bootstrap: Vec<String>,
     publish: impl Fn(MetadataUpdate) + Send + Sync + 'static,
 ) -> Result<(Arc<AdaptiveQuorum>, MetadataImage), QuorumError> {
-    let parts = Parts { settings: settings.clone(), bootstrap, publish: Arc::new(publish) };
+    let parts = Parts { settings: settings.clone(), outbound: outbound.clone(), bootstrap, publish: Arc::new(publish) };
     let (first, image) = parts.begin(Entry::ByTheLog).await?;
     let part = Arc::new(ArcSwap::from_pointee(first));
     let (tell, leadership) = watch::channel(Leadership::default());

@@ -22,7 +22,7 @@ use tokio::time::Instant;
 use super::machine::CheckpointFile;
 use super::rpc::{NOT_A_VOTER, PEER_API_KEY, PEER_API_VERSION, PeerAnswer, PeerRequest, SnapshotPiece};
 use super::types::{Member, Membership, Types, Vote, Voter, voters_of};
-use crate::runtime::peers::security::Toward;
+
 use logbus_client::{ClientConfig, Connection};
 
 /// Backoff before retrying an unreachable voter. When it comes back, it must hear from the leader before its election
@@ -40,6 +40,8 @@ const APPEND_TIMEOUT: Duration = Duration::from_secs(60);
 #[derive(Clone)]
 pub(super) struct Peers {
     pub(super) cluster_id: Arc<str>,
+    /// The name of the controller listener.
+    pub(super) listener: Arc<str>,
     pub(super) config: Arc<ClientConfig>,
     pub(super) addresses: Arc<Addresses>,
     /// The time of each voter's last heartbeat response.
@@ -50,7 +52,7 @@ impl Peers {
     /// Verifies that the node at the voter's endpoint is that voter, with that directory id. The leader pushes the log to
     /// this endpoint, so a voter with a wrong one would never count towards a majority.
     pub(super) async fn verify_endpoint(&self, voter: &Voter) -> Result<(), String> {
-        let at = voter.endpoint(&Toward::Controllers.end()).ok_or("it has no listener")?;
+        let at = voter.endpoint(&self.listener).ok_or("it has no listener")?;
         // A pre-vote for epoch 0 changes nothing at the receiver.
         let probe = PeerRequest::PreVote(VoteRequest::new(Vote::new(0, voter.id.get()), None));
         let body = probe.write(&self.cluster_id, voter.id.get(), voter.directory_id).map_err(|e| e.to_string())?;
@@ -151,9 +153,7 @@ impl Peer {
             return Ok(connection.clone());
         }
         let address = self
-            .known(|voter| {
-                voter.endpoint(&Toward::Controllers.end()).map(|at| logbus_model::address(&at.host, at.port))
-            })
+            .known(|voter| voter.endpoint(&self.peers.listener).map(|at| logbus_model::address(&at.host, at.port)))
             .ok_or_else(|| Silence::Unreachable(format!("voter {} has no controller endpoint", self.target)))?;
         let opening = Connection::open(&address, &self.peers.config);
         let connection = tokio::time::timeout(within, opening)

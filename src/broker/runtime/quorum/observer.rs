@@ -24,6 +24,7 @@ use super::{
     Committed, FollowerFetch, Leadership, ProposeError, Quorum, QuorumError, QuorumSettings, QuorumStatus, Stretch,
     Voter, VoterChange, VoterRefusal,
 };
+use crate::runtime::peers::security::Outbound;
 use logbus_log::LogError;
 use logbus_model::{BrokerId, ErrorCode, LeaderEpoch, Offset, Uuid};
 use logbus_state::metadata::{MetadataImage, MetadataUpdate};
@@ -50,8 +51,9 @@ pub struct ObserverQuorum {
 ///
 /// # Errors
 /// [`QuorumError`] if the directory is unusable, or no voter or bootstrap server is known.
-pub fn observe(
+pub fn start_observer(
     settings: &QuorumSettings,
+    outbound: &Outbound,
     bootstrap: Vec<String>,
     publish: impl Fn(MetadataUpdate) + Send + Sync + 'static,
 ) -> Result<(Arc<ObserverQuorum>, MetadataImage), QuorumError> {
@@ -59,7 +61,7 @@ pub fn observe(
     let (copy, image) = Copy::open(settings, publish)?;
     let voters = copy.voters();
     let copy = Arc::new(Mutex::new(copy));
-    let (follower, channels) = Follower::new(settings, bootstrap, Arc::clone(&copy))?;
+    let (follower, channels) = Follower::new(settings, outbound, bootstrap, Arc::clone(&copy))?;
     let task = tokio::spawn(follower.run());
     let quorum = ObserverQuorum {
         known: channels.known,

@@ -26,7 +26,7 @@ use super::{
     Committed, FollowerFetch, Leadership, ProposeError, Quorum, QuorumError, QuorumSettings, QuorumStatus,
     ReplicaProgress, Stretch, VoterChange, VoterRefusal, voters,
 };
-use crate::runtime::peers::security::Toward;
+use crate::runtime::peers::security::Outbound;
 use logbus_client::ClientConfig;
 use logbus_log::LogError;
 use logbus_log::storage::METADATA_DIR;
@@ -67,11 +67,12 @@ impl fmt::Debug for RaftQuorum {
 ///
 /// # Errors
 /// [`QuorumError`] if the directory is unusable, or this node is not in the voter set.
-pub async fn start(
+pub async fn start_voter(
     settings: &QuorumSettings,
+    outbound: &Outbound,
     publish: impl Fn(MetadataUpdate) + Send + Sync + 'static,
 ) -> Result<(Arc<RaftQuorum>, MetadataImage), QuorumError> {
-    enter(settings, publish, Entry::ByTheLog).await
+    enter(settings, outbound, publish, Entry::ByTheLog).await
 }
 
 /// The reason that a node starts as a voter.
@@ -85,6 +86,7 @@ pub(super) enum Entry {
 
 pub(super) async fn enter(
     settings: &QuorumSettings,
+    outbound: &Outbound,
     publish: impl Fn(MetadataUpdate) + Send + Sync + 'static,
     entry: Entry,
 ) -> Result<(Arc<RaftQuorum>, MetadataImage), QuorumError> {
@@ -134,12 +136,13 @@ pub(super) async fn enter(
     let client = ClientConfig {
         client_id: format!("voter-{node}"),
         connect_timeout: Duration::from_millis(timeout),
-        security: Toward::Controllers.security(),
+        security: outbound.security.clone(),
         ..ClientConfig::new(Vec::new())
     };
     let addresses = Arc::new(Addresses::default());
     let peers = Peers {
         cluster_id: settings.cluster_id.as_str().into(),
+        listener: outbound.listener.as_str().into(),
         config: Arc::new(client),
         last_heartbeats: Arc::default(),
         addresses: Arc::clone(&addresses),

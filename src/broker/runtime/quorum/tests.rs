@@ -9,6 +9,7 @@ use super::rpc::{PeerAnswer, PeerRequest};
 use super::types::Vote;
 use super::*;
 use crate::runtime::metadata::MetadataCache;
+use crate::runtime::peers::security::Outbound;
 use logbus_log::storage::{
     CheckpointRecord, FormatRequest, METADATA_DIR, checkpoints_in, format_storage, read_checkpoint,
 };
@@ -62,7 +63,8 @@ impl Node {
     async fn start(settings: &QuorumSettings) -> Node {
         let cache = MetadataCache::new("MkU3OEVBNTcwNTJENDM2Qg", MetadataImage::default());
         let publish = Arc::clone(&cache);
-        let (quorum, _) = start(settings, move |update| publish.publish(update)).await.unwrap();
+        let (quorum, _) =
+            start_voter(settings, &Outbound::default(), move |update| publish.publish(update)).await.unwrap();
         let epoch = quorum.leadership().wait_for(|now| now.active).await.unwrap().epoch;
         Node { quorum, cache, epoch }
     }
@@ -250,7 +252,7 @@ async fn static_voter_endpoints_come_from_the_config_not_the_snapshot() {
 async fn node_with_a_new_directory_id_is_not_a_voter() {
     let dir = tempfile::tempdir().unwrap();
     let settings = QuorumSettings { directory_id: Uuid(0x5252), ..formatted(dir.path()) };
-    let refused = start(&settings, |_| {}).await.err();
+    let refused = start_voter(&settings, &Outbound::default(), |_| {}).await.err();
     assert!(matches!(refused, Some(QuorumError::NotAVoter { .. })), "{refused:?}");
 
     let node = Node::start(&formatted(dir.path())).await;
@@ -264,7 +266,8 @@ async fn node_with_a_new_directory_id_is_not_a_voter() {
 async fn observer_becomes_a_voter_for_its_own_directory_id_and_watchers_stay_subscribed() {
     let dir = tempfile::tempdir().unwrap();
     let settings = QuorumSettings { metadata_dir: dir.path().join("joins"), ..formatted(dir.path()) };
-    let (quorum, _) = take_part(&settings, vec!["127.0.0.1:1".to_owned()], |_| {}).await.unwrap();
+    let (quorum, _) =
+        start_controller(&settings, &Outbound::default(), vec!["127.0.0.1:1".to_owned()], |_| {}).await.unwrap();
     let voters = quorum.voters();
     let call = |directory_id: Uuid| {
         let vote = Vote::new_committed(1, 2);
@@ -289,7 +292,7 @@ async fn observer_becomes_a_voter_for_its_own_directory_id_and_watchers_stay_sub
 async fn fails_to_start_without_a_voter_set() {
     let dir = tempfile::tempdir().unwrap();
     let settings = QuorumSettings { metadata_dir: dir.path().join("empty"), ..formatted(dir.path()) };
-    let refused = start(&settings, |_| {}).await.err();
+    let refused = start_voter(&settings, &Outbound::default(), |_| {}).await.err();
     assert!(matches!(refused, Some(QuorumError::NoVoters(_))), "{refused:?}");
 }
 

@@ -10,10 +10,10 @@ use tracing::{debug, info, warn};
 
 use super::super::metadata::MetadataCache;
 use super::super::partition::{Followed, LeaderAnswer, Partition};
-use super::super::peers::security::Toward;
+
 use super::super::replicas::Replicas;
-use super::{ReplicationSettings, Throttles, request};
-use logbus_client::{ClientConfig, ClientError, Connection};
+use super::{Replication, ReplicationSettings, Throttles, request};
+use logbus_client::{ClientConfig, ClientError, Connection, Security};
 use logbus_model::{BrokerId, ErrorCode, LeaderEpoch, Offset, TimestampMs, address};
 use logbus_state::replication::{FetchAnswer, FetcherSession, FollowerState, ReplicaKey, Want};
 use logbus_wire::messages::fetch::{EpochEndOffset, FetchRequest, FetchResponse, PartitionData};
@@ -71,6 +71,7 @@ pub(super) struct Fetcher {
     leader: BrokerId,
     number: usize,
     settings: Arc<ReplicationSettings>,
+    security: Security,
     replicas: Arc<Replicas>,
     metadata: Arc<MetadataCache>,
     throttles: Arc<Throttles>,
@@ -102,21 +103,19 @@ pub(super) struct Fetcher {
 
 impl Fetcher {
     pub(super) fn new(
+        manager: &Replication,
         leader: BrokerId,
         number: usize,
-        settings: Arc<ReplicationSettings>,
-        replicas: Arc<Replicas>,
-        metadata: Arc<MetadataCache>,
-        throttles: Arc<Throttles>,
         commands: mpsc::UnboundedReceiver<Command>,
     ) -> Fetcher {
         Fetcher {
             leader,
             number,
-            settings,
-            replicas,
-            metadata,
-            throttles,
+            settings: Arc::clone(&manager.settings),
+            security: manager.security.clone(),
+            replicas: Arc::clone(&manager.replicas),
+            metadata: Arc::clone(&manager.metadata),
+            throttles: Arc::clone(&manager.throttles),
             commands,
             lines: BTreeMap::new(),
             moved: Vec::new(),
@@ -348,7 +347,7 @@ impl Fetcher {
         let mut config = ClientConfig::new(vec![address.clone()]);
         config.client_id = format!("broker-{}-fetcher-{}", self.settings.me, self.number);
         config.request_timeout = self.settings.socket_timeout;
-        config.security = Toward::Brokers.security();
+        config.security = self.security.clone();
         config.max_frame = config
             .max_frame
             .max(usize::try_from(self.settings.response_max_bytes).unwrap_or(0).saturating_add(ANSWER_OVERHEAD));

@@ -1,26 +1,22 @@
 //! Sends ISR changes from this broker's leaders to the controller (AlterPartition) and applies the responses.
 
-use std::cmp::Ordering;
 use std::collections::BTreeMap;
 use std::future::Future;
 use std::pin::Pin;
 use std::sync::Arc;
-use std::sync::atomic::AtomicU64;
-use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
-use parking_lot::Mutex;
-use tokio::sync::Notify;
 use tokio::time::{Instant, MissedTickBehavior, interval_at, timeout};
 use tracing::{debug, warn};
 
+pub use super::super::isr_proposals::IsrProposals;
 use super::super::metadata::MetadataCache;
 use super::super::replicas::Replicas;
 use logbus_model::{BrokerId, ErrorCode, LeaderEpoch, TimestampMs};
 use logbus_state::controller::Refusal;
 use logbus_state::metadata::{RecoveryState, Replicas as ReplicaList};
 use logbus_state::partition::{AlterOutcome, Altered, IsrProposal};
-use logbus_state::replication::{AlterQueue, ReplicaKey};
+use logbus_state::replication::ReplicaKey;
 use logbus_wire::messages::alter_partition::{
     AlterPartitionRequest, AlterPartitionRequestPartitionData, AlterPartitionRequestTopicData, AlterPartitionResponse,
     BrokerState,
@@ -36,45 +32,6 @@ pub type AlterReply<'a> = Pin<Box<dyn Future<Output = Result<AlterPartitionRespo
 pub trait AlterPartitions: Send + Sync + 'static {
     /// Sends an AlterPartition request.
     fn alter_partition(&self, request: AlterPartitionRequest) -> AlterReply<'_>;
-}
-
-/// The pending ISR changes of the partitions that this broker leads.
-#[derive(Debug, Default)]
-pub struct IsrProposals {
-    queue: Mutex<AlterQueue>,
-    wake: Notify,
-    shrunk: AtomicU64,
-    expanded: AtomicU64,
-}
-
-impl IsrProposals {
-    /// Adds a proposal. Callers may hold a partition's lock.
-    pub fn submit(&self, key: ReplicaKey, proposal: IsrProposal) {
-        self.queue.lock().submit(key, proposal);
-        self.wake.notify_one();
-    }
-
-    /// Counts an ISR shrink or expansion.
-    pub fn changed(&self, before: usize, after: usize) {
-        let counter = match after.cmp(&before) {
-            Ordering::Less => &self.shrunk,
-            Ordering::Greater => &self.expanded,
-            Ordering::Equal => return,
-        };
-        counter.fetch_add(1, Relaxed);
-    }
-
-    /// Returns the number of ISR shrinks and expansions on this broker's leaders.
-    pub fn changes(&self) -> (u64, u64) {
-        (self.shrunk.load(Relaxed), self.expanded.load(Relaxed))
-    }
-
-    /// Takes the pending proposals, as if they were sent and lost.
-    #[cfg(test)]
-    pub(super) fn take(&self) -> BTreeMap<ReplicaKey, IsrProposal> {
-        let mut queue = std::mem::take(&mut *self.queue.lock());
-        queue.next(TimestampMs(0)).cloned().unwrap_or_default()
-    }
 }
 
 /// The broker state that the ISR task needs.

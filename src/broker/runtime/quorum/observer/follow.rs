@@ -11,7 +11,7 @@ use tokio::sync::watch;
 
 use super::super::{Leadership, QuorumError, QuorumSettings};
 use super::copy::Copy;
-use crate::runtime::peers::security::Toward;
+use crate::runtime::peers::security::Outbound;
 use logbus_client::{ClientConfig, ClientError, Connection};
 use logbus_log::LogError;
 use logbus_log::storage::{CheckpointName, METADATA_DIR};
@@ -98,6 +98,7 @@ impl From<ClientError> for FollowError {
 impl Follower {
     pub(super) fn new(
         settings: &QuorumSettings,
+        outbound: &Outbound,
         bootstrap: Vec<String>,
         copy: Arc<Mutex<Copy>>,
     ) -> Result<(Follower, Channels), QuorumError> {
@@ -114,7 +115,7 @@ impl Follower {
             client_id: format!("observer-{}", settings.node_id),
             connect_timeout: Duration::from_secs(2),
             request_timeout: Duration::from_millis(settings.fetch_timeout_ms.max(1000)),
-            security: Toward::Controllers.security(),
+            security: outbound.security.clone(),
             ..ClientConfig::new(Vec::new())
         };
         let (known, known_seen) = watch::channel(Known { epoch: LeaderEpoch::NONE, addresses, ..Known::default() });

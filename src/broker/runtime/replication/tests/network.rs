@@ -8,6 +8,7 @@ use tokio::net::{TcpListener, TcpStream};
 use super::*;
 use crate::runtime::log_dirs::LogDirs;
 use crate::runtime::replicas::Placement;
+use logbus_client::Security;
 use logbus_log::files::MetaProperties;
 use logbus_state::metadata::MetadataLoader;
 use logbus_wire::api::ApiKey;
@@ -228,7 +229,7 @@ async fn pair_over_a_socket() -> Pair {
         backoff_ms: 50,
         socket_timeout: Duration::from_secs(5),
     };
-    let replication = Replication::new(settings, Arc::clone(&replicas), metadata);
+    let replication = Replication::with_security(settings, Security::default(), Arc::clone(&replicas), metadata);
     replication.follow(&follower, BrokerId(1), LeaderEpoch(0));
     Pair { leader, node, follower, replicas, replication, _root: root }
 }
