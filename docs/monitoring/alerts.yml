@@ -1,4 +1,5 @@
-# Alerts for a logbus cluster, with the limits of `logbus health`. Each names the command to look with.
+# Alert rules for a logbus cluster. Thresholds match the defaults of `logbus health`.
+# The `next` annotation is the first command to run.
 groups:
   - name: logbus
     rules:
@@ -7,56 +8,56 @@ groups:
         for: 1m
         labels: {severity: critical}
         annotations:
-          summary: "{{ $labels.instance }} does not answer"
+          summary: "Broker {{ $labels.instance }} is down or cannot be scraped"
           next: logbus health
       - alert: OfflinePartitions
         expr: max(kafka_controller_kafkacontroller_offlinepartitionscount) > 0
         for: 1m
         labels: {severity: critical}
         annotations:
-          summary: "{{ $value }} partitions have no leader"
+          summary: "Offline partitions (no leader): {{ $value }}"
           next: logbus isr
       - alert: NoActiveController
-        # Nodes that are controllers alone have no admin daemon: leave this out where there are such.
+        # Remove this rule if you run controller-only nodes: they have no admin daemon to scrape.
         expr: sum(kafka_controller_kafkacontroller_activecontrollercount) != 1
         for: 1m
         labels: {severity: critical}
         annotations:
-          summary: "{{ $value }} active controllers"
+          summary: "The cluster has {{ $value }} active controllers instead of 1"
           next: logbus quorum describe
       - alert: UnderMinIsr
         expr: sum(kafka_server_replicamanager_underminisrpartitioncount) > 0
         for: 1m
         labels: {severity: critical}
         annotations:
-          summary: "{{ $value }} partitions refuse records: too few replicas are in sync"
+          summary: "Partitions below min.insync.replicas, which reject acks=all writes: {{ $value }}"
           next: logbus isr
       - alert: UnderReplicated
         expr: sum(kafka_server_replicamanager_underreplicatedpartitions) > 0
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $value }} partitions lack a replica"
+          summary: "Under-replicated partitions: {{ $value }}"
           next: logbus isr
       - alert: LogDirectoryFailed
         expr: kafka_log_logmanager_offlinelogdirectorycount > 0
         labels: {severity: critical}
         annotations:
-          summary: "a log directory of {{ $labels.instance }} failed"
-          next: logbus log-dirs
+          summary: "A log directory on {{ $labels.instance }} is offline"
+          next: logbus brokers log-dirs
       - alert: DiskFills
         expr: 1 - logbus_log_dir_free_bytes / logbus_log_dir_size_bytes > 0.85
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.dir }} of {{ $labels.instance }} is {{ $value | humanizePercentage }} full"
+          summary: "The disk of {{ $labels.dir }} on {{ $labels.instance }} is {{ $value | humanizePercentage }} full"
           next: logbus report capacity
       - alert: NotCompacted
         expr: kafka_log_logcleanermanager_uncleanable_partitions_count > 0
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $value }} replicas of {{ $labels.instance }} cannot be compacted, and grow"
+          summary: "Uncleanable partitions on {{ $labels.instance }}, which grow without compaction: {{ $value }}"
           next: logbus health
       - alert: ConsumerLag
         # A lag that cannot be measured has no series. The second part keeps the alert firing during such an outage.
@@ -68,14 +69,14 @@ groups:
         for: 10m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.group }} is {{ $value | humanize }} records behind on {{ $labels.topic }}"
+          summary: "Group {{ $labels.group }} lags by {{ $value | humanize }} records on topic {{ $labels.topic }}"
           next: logbus lag
       - alert: LagUnknown
         expr: logbus_group_lag_unknown > 0
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "nobody knows how far {{ $value }} groups are behind"
+          summary: "Consumer groups with unknown lag on {{ $labels.instance }}: {{ $value }}"
           next: logbus lag
       - alert: SlowRequests
         expr: >-
@@ -84,12 +85,12 @@ groups:
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "one in a hundred produce requests to {{ $labels.instance }} takes {{ $value | humanizeDuration }}"
+          summary: "Produce p99 latency on {{ $labels.instance }} is {{ $value | humanizeDuration }}"
           next: logbus top
       - alert: BusyBroker
         expr: kafka_server_kafkarequesthandlerpool_requesthandleravgidle_percent < 0.3
         for: 10m
         labels: {severity: warning}
         annotations:
-          summary: "the threads of {{ $labels.instance }} are idle for {{ $value | humanizePercentage }} of the time only"
+          summary: "Request handlers on {{ $labels.instance }} are only {{ $value | humanizePercentage }} idle"
           next: logbus top

@@ -1,16 +1,16 @@
-# Scrapes three brokers, with the labels by which boards made for other set-ups choose what they show.
+# Scrapes three brokers, and adds the labels that third-party Kafka dashboards filter on.
 global: {scrape_interval: 15s}
 rule_files: [alerts.yml]
 scrape_configs:
   - job_name: logbus
     static_configs:
       - targets: ["broker1:8082", "broker2:8082", "broker3:8082"]
-        # What Kubernetes gives to Strimzi's pods: its boards ask for nothing else.
+        # Strimzi's dashboards select series by these Kubernetes labels.
         labels: {namespace: kafka, strimzi_io_cluster: production, container: kafka}
     relabel_configs:
       - {source_labels: [__address__], target_label: kubernetes_pod_name, replacement: "production-$1"}
     metric_relabel_configs:
-      # An exporter tells of a whole cluster, and its board shows one instance. Here each broker tells its part.
+      # kafka_exporter's dashboard expects one instance per cluster, but each broker reports its own part.
       - source_labels: [__name__]
         regex: kafka_(topic|consumergroup)_.+
         target_label: instance
